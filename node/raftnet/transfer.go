@@ -105,6 +105,9 @@ func endWith(f raft.Future, end chan struct{}) {
 // maxTransferLag is how many entries a transfer's target may still lack.
 const maxTransferLag = 64
 
+// maxControlState bounds what a transfer carries on the stream of heartbeats, which must not wait behind it.
+const maxControlState = 64 << 10
+
 // TimeoutNow implements raft.Transport: the last step of a leadership transfer. The
 // lease is given up first, for good (S3).
 func (t *RangeTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
@@ -149,7 +152,11 @@ func (t *RangeTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *r
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.router.cfg.VoteTimeout)
 	defer cancel()
-	_, err = t.router.cfg.Network.Call(ctx, p.node, Control, MethodRaftTimeoutNow, req.encode(nil))
+	class := Control
+	if len(state) > maxControlState {
+		class = Bulk
+	}
+	_, err = t.router.cfg.Network.Call(ctx, p.node, class, MethodRaftTimeoutNow, req.encode(nil))
 	// A target that did not answer in time may still stand for election. To stand against it would cost the range
 	// seconds and its row locks; if it does not win, the sweep sees to that (leaseless).
 	t.asked.Store(errors.Is(err, context.DeadlineExceeded) && t.router.support.Live(p.node))

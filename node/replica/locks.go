@@ -46,9 +46,10 @@ const (
 	// settleWait bounds how long a transfer waits for commands under way: the locks of a transaction
 	// whose end is not applied yet would keep others waiting until it expires.
 	settleWait = 50 * time.Millisecond
-	// maxHandOver bounds the locks that travel with a transfer, some 100,000, and maxSplitLocks those
-	// within the command of a split.
-	maxHandOver   = 1 << 20
+	// maxHandOver bounds the locks that travel with a transfer: a full table (Limits.Locks) of 30-byte keys.
+	maxHandOver = 16 << 20
+	// maxSplitLocks bounds the locks in the command of a split. The leaseholder's node keeps all of them in
+	// memory, so this copy only matters if another node wins the new range's first election.
 	maxSplitLocks = 256 << 10
 )
 
@@ -106,6 +107,8 @@ func (r *Replica) HandOver(term uint64, promised hlc.Timestamp) ([]byte, hlc.Tim
 		if b, ok := l.encode(keys.MinKey, maxHandOver); ok {
 			return b, hlc.Timestamp{}
 		}
+		r.cfg.Log.Warn("too many row locks to move with the lease: their transactions fail with 40001; lock fewer rows at a time",
+			"range", r.RangeID(), "limit_bytes", maxHandOver)
 	}
 	if promised.IsEmpty() {
 		return nil, promised

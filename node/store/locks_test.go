@@ -166,6 +166,37 @@ func TestPlannedMovesKeepRowLocks(t *testing.T) {
 	})
 }
 
+// Planned moves also keep lock tables that are larger than a Raft entry. 100,000 rows with UUID keys make one.
+func TestPlannedMovesKeepLargeLockTables(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newLockBed(t)
+		defer b.close()
+		tx := b.begin(kv.ReadCommitted)
+		var last keys.Key
+		for i := range 500 { // 2 MB
+			last = append(tkey(100+i), make([]byte, 4000)...)
+			_, err := b.lock(tx, last, kv.WaitBlock)
+			require.NoError(t, err)
+		}
+		requireLocked := func(after string) {
+			other := b.begin(kv.ReadCommitted)
+			row, err := b.lock(other, last, kv.WaitSkipLocked)
+			require.NoError(t, err)
+			require.True(t, row.Skipped, "the lock is gone after the %s", after)
+			require.NoError(t, other.Rollback(t.Context()))
+		}
+		b.split(tkey(50))
+		requireLocked("split")
+		b.away(last)
+		requireLocked("transfer")
+		b.merge(tkey(0))
+		requireLocked("merge")
+		require.NoError(t, tx.Put(t.Context(), last, []byte("a"), kv.Condition{}))
+		require.NoError(t, tx.Commit(t.Context()))
+	})
+}
+
 func first[A, B any](a A, _ B) A { return a }
 
 // When the leaseholder dies, a transaction that relied on a lock fails, wherever it writes, and also if
