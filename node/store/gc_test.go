@@ -156,3 +156,21 @@ func TestOpenTransactionsKeepVersions(t *testing.T) {
 		c.close()
 	})
 }
+
+// An open transaction holds garbage collection back only while every node has disk space.
+func TestFullDiskEndsTheWaitForReaders(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		began := hlc.Timestamp{WallNanos: time.Now().UnixNano()}
+		c := newCluster(t, func(cfg *Config) {
+			cfg.GCTTL, cfg.ReserveBytes = 5*time.Second, 256<<20
+			cfg.OldestRead = func() hlc.Timestamp { return began }
+		}, "a", "b", "c")
+		defer c.close()
+		kept := func() bool { return c.nodes[0].store.Collectable().Less(began) }
+		time.Sleep(20 * time.Second)
+		require.True(t, kept())
+		storage.SetMemFree(c.nodes[1].fs, 128<<20, 1<<30)
+		c.eventually(10*time.Second, func() bool { return !kept() })
+	})
+}
