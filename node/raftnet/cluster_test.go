@@ -31,8 +31,10 @@ type cluster struct {
 	network func(keys.NodeID) raftnet.Network
 	nodes   []*node
 	ranges  int
-	witness keys.NodeID                      // of every range; 0: none
-	voters  func(keys.RangeID) []keys.NodeID // nil: every node votes in every range
+	witness keys.NodeID // of every range; 0: none
+
+	handOver atomic.Int64                     // how long RangeConfig.HandOver takes, in nanoseconds
+	voters   func(keys.RangeID) []keys.NodeID // nil: every node votes in every range
 }
 
 type node struct {
@@ -197,6 +199,10 @@ func (n *node) startRange(id keys.RangeID) {
 	tr, err := n.router.Add(raftnet.RangeConfig{Range: id, Replica: keys.ReplicaID(n.id), Witness: n.id == n.c.witness,
 		AppliedTerm: rep.appliedTerm,
 		GetLog:      store.GetLog,
+		HandOver: func(uint64, hlc.Timestamp) ([]byte, hlc.Timestamp) {
+			time.Sleep(time.Duration(n.c.handOver.Load()))
+			return nil, hlc.Timestamp{}
+		},
 	})
 	require.NoError(t, err)
 	rep.tr = tr

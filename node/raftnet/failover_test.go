@@ -340,6 +340,23 @@ func TestLeaderThatComesBack(t *testing.T) {
 	})
 }
 
+// The leader does not stand against the target because it took long to encode its row locks.
+func TestTransferWithSlowHandOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 10, 3, 1)
+		defer c.close()
+		c.leased(5*time.Second, 0)
+		c.moveAll(1)
+		time.Sleep(time.Second)
+		c.handOver.Store(int64(time.Second))
+		term := c.node(1).reps[1].r.CurrentTerm()
+		require.NoError(t, c.node(1).reps[1].tr.Transfer(t.Context(), "n2/2", "a test"))
+		c.leased(5*time.Second, 0)
+		require.EqualValues(t, 2, c.holder(1))
+		require.Equal(t, term+1, c.node(2).reps[1].r.CurrentTerm())
+	})
+}
+
 // A transfer to a target that can't win ends soon, and the lease comes back.
 func TestFailedTransfer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -128,16 +128,14 @@ func (t *RangeTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *r
 	}
 	low := t.LowWater()
 	t.DropLease(term)
-	t.mu.Lock()
-	// The target has Backup from now on (leaseless), also if this node took the range over before.
-	t.elect.since, t.elect.gone = t.router.mono(), 0
-	t.mu.Unlock()
+	t.standBack(t.router.cfg.TokenLife) // encoding many row locks must not use up the target's time
 	var state []byte
 	if t.cfg.HandOver != nil {
 		var mark hlc.Timestamp
 		state, mark = t.cfg.HandOver(term, hlc.Timestamp{WallNanos: t.handed.Load()})
 		low.Forward(mark)
 	}
+	t.standBack(0)
 	if t.cfg.Served != nil {
 		low.Forward(t.cfg.Served())
 	} else if h := t.handed.Load(); h > low.WallNanos {
@@ -165,4 +163,12 @@ func (t *RangeTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *r
 	}
 	*resp = raft.TimeoutNowResponse{RPCHeader: header(p.node, p.replica)}
 	return nil
+}
+
+// standBack gives a transfer's target Backup plus extra from now on, before this node stands for election again
+// (takeover.leaseless).
+func (t *RangeTransport) standBack(extra time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.elect.since, t.elect.gone = t.router.mono()+int64(extra), 0
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/wire"
 )
 
 // life returns who grants the locks on a key now.
@@ -204,4 +205,18 @@ func TestMovesLeaveOutLocksOfTheCommitted(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A transfer's target decodes the locks after its election. If they are damaged, they are lost, and it grants no
+// others while the previous leaseholder's promises may last.
+func TestDamagedLocksOfATransferAreLost(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		r := newBed(t, Limits{}).replicas[0]
+		before := life(r, "a")
+		state, _ := r.HandOver(1, hlc.Timestamp{})
+		require.NoError(t, r.TakeOver(wire.AppendBytes(state, leftLocks, []byte{0xff})))
+		r.OnLease(2, hlc.Timestamp{})
+		require.NotEqual(t, before, life(r, "a"))
+		require.Greater(t, r.tenure.Load().lockAfter.Load(), time.Now().Add(longestLease).UnixNano()-1)
+	})
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"time"
@@ -26,11 +27,12 @@ import (
 
 // leftover is what a lease leaves to the next one.
 type leftover struct {
-	term       uint64 // the lease's
-	generation int64  // the range's, when it was left
-	locks      *concurrency.LockTable
-	lockAfter  int64         // see tenure
-	ended      hlc.Timestamp // see concurrency.TSCache.EndedByOthers
+	term       uint64                 // the lease's
+	generation int64                  // the range's, when it was left
+	locks      *concurrency.LockTable // nil: see withLocks
+	encoded    []byte                 // the locks as another node sent them
+	lockAfter  int64                  // see tenure
+	ended      hlc.Timestamp          // see concurrency.TSCache.EndedByOthers
 }
 
 // leaves returns what the tenure leaves to a lease that follows term.
@@ -77,6 +79,7 @@ func (r *Replica) takeLeftLocked(mark hlc.Timestamp) *leftover {
 	// A table from before a merge knows nothing of the right side's locks, and may pass for it: both
 	// sides of an earlier split have the same life.
 	if r.left = nil; l != nil && r.cfg.Group.Preceding() <= l.term && r.merged <= l.generation {
+		l = r.withLocks(l)
 		l.lockAfter = max(l.lockAfter, mark.WallNanos)
 		return l
 	}
@@ -87,12 +90,29 @@ func (r *Replica) takeLeftLocked(mark hlc.Timestamp) *leftover {
 	return l
 }
 
+// withLocks decodes the locks that another node sent. A large table takes longer than a transfer's target has
+// to win its election, so this waits until the lease needs it.
+func (r *Replica) withLocks(l *leftover) *leftover {
+	if l.locks != nil {
+		return l
+	}
+	locks, err := concurrency.DecodeLockTable(l.encoded, r.lockLimits(), time.Now)
+	if err != nil {
+		r.cfg.Log.Error("row locks of the previous lease can't be read: their transactions fail with 40001", "range", r.RangeID(), "err", err)
+		return r.lostLocks()
+	}
+	return &leftover{term: l.term, generation: l.generation, locks: locks, lockAfter: l.lockAfter, ended: l.ended}
+}
+
 // HandOver ends the tenure of a term, and returns what its successor needs to go on with the locks,
 // and a mark that the successor must respect as if something had been read there. promised is the
 // latest read limit of the lease. REQUIRES: the transport has given the lease up, so that whatever
 // was granted is in the table.
 func (r *Replica) HandOver(term uint64, promised hlc.Timestamp) ([]byte, hlc.Timestamp) {
-	if t := r.tenure.Load(); t != nil && t.term == term {
+	r.mu.Lock() // OnLease may still be decoding the locks
+	t := r.tenure.Load()
+	r.mu.Unlock()
+	if t != nil && t.term == term {
 		ctx, cancel := context.WithTimeout(r.ctx, settleWait)
 		if g, err := t.latches.Acquire(ctx, t.over, []concurrency.LatchSpan{{Span: everything, Access: concurrency.Exclusive}}); err == nil {
 			t.latches.Release(g)
@@ -104,7 +124,7 @@ func (r *Replica) HandOver(term uint64, promised hlc.Timestamp) ([]byte, hlc.Tim
 	l := r.left
 	r.mu.Unlock()
 	if l != nil && l.term == term && !r.cfg.Planted.Has(eval.PlantNoHandOver) {
-		if b, ok := l.encode(keys.MinKey, maxHandOver); ok {
+		if b, ok := r.withLocks(l).encode(keys.MinKey, maxHandOver); ok {
 			return b, hlc.Timestamp{}
 		}
 		r.cfg.Log.Warn("too many row locks to move with the lease: their transactions fail with 40001; lock fewer rows at a time",
@@ -119,7 +139,7 @@ func (r *Replica) HandOver(term uint64, promised hlc.Timestamp) ([]byte, hlc.Tim
 
 // TakeOver is told by the range's leaseholder what HandOver returned, before this node stands for election.
 func (r *Replica) TakeOver(state []byte) error {
-	l, err := r.decodeLeftover(state)
+	l, err := decodeLeftover(state)
 	if err != nil {
 		return err
 	}
@@ -158,16 +178,16 @@ func (l *leftover) encode(start keys.Key, limit int) ([]byte, bool) {
 	return wire.AppendUint(b, leftEndedLogic, uint64(l.ended.Logical)), true
 }
 
-func (r *Replica) decodeLeftover(b []byte) (*leftover, error) {
+func decodeLeftover(b []byte) (*leftover, error) {
 	l := &leftover{}
-	err := wire.Fields(b, errCorruptLocks, func(n wire.Number, v uint64, data []byte) (err error) {
+	err := wire.Fields(b, errCorruptLocks, func(n wire.Number, v uint64, data []byte) error {
 		switch n {
 		case leftTerm:
 			l.term = v
 		case leftGeneration:
 			l.generation = int64(v)
 		case leftLocks:
-			l.locks, err = concurrency.DecodeLockTable(data, r.lockLimits(), time.Now)
+			l.encoded = bytes.Clone(data)
 		case leftLockAfter:
 			l.lockAfter = int64(v)
 		case leftEndedWall:
@@ -175,9 +195,9 @@ func (r *Replica) decodeLeftover(b []byte) (*leftover, error) {
 		case leftEndedLogic:
 			l.ended.Logical = int32(v)
 		}
-		return err
+		return nil
 	})
-	if err == nil && l.locks == nil {
+	if err == nil && len(l.encoded) == 0 {
 		err = errCorruptLocks
 	}
 	return l, err

@@ -95,7 +95,7 @@ func (r *Replica) OnSplit(left, right kv.RangeDescriptor, term uint64, locks []b
 	if len(locks) == 0 {
 		return nil
 	}
-	l, err := r.decodeLeftover(locks)
+	l, err := decodeLeftover(locks)
 	if err != nil {
 		r.cfg.Log.Error("row locks of a new range can't be read: transactions that hold some fail when they commit", "range", right.RangeID, "error", err)
 		l = r.lostLocks()
