@@ -8,7 +8,7 @@ SEEDS ?= 100
 PG_BIN ?= /usr/lib/postgresql/15/bin
 GO_FLAGS := -trimpath
 
-.PHONY: up down build image kube-up kube-down demo deps deps-test deps-kube check test test-unit test-race test-sim test-e2e sim sim-planted bench lint clean fuzz nemesis
+.PHONY: up down build image kube-up kube-down demo deps deps-test deps-kube check test test-unit test-race test-sim test-e2e sim sim-planted bench lint clean fuzz nemesis saturate
 
 build: ## bin/atoll
 	$(GO) build $(GO_FLAGS) -o $(BIN) ./node/cmd/atoll
@@ -67,6 +67,9 @@ test-e2e: deps-test build ## the real binary, real processes, psql and pgbench, 
 
 nemesis: deps build ## applications at every isolation level while nodes are lost and tables change: make nemesis [FOR=10m] [SEED=n]
 	$(GO) test ./tests/e2e -count=1 -timeout 0 -run '^TestNemesis$$' -v -args -nemesis $(or $(FOR),10m) -nemesis-seed $(or $(SEED),0) | grep -v '^=== '
+
+saturate: deps build ## 64 clients sort and join on all cores, and no lease may move: make saturate [FOR=10m]
+	$(GO) test ./tests/e2e -count=1 -timeout 0 -run '^TestSaturatedCores$$' -v -args -saturate $(or $(FOR),10m) | grep -v '^=== '
 
 # The stack has three zones; the kit replaces one of them by the fourth.
 zone-test: build ## lose zones of a stack in every way its platform can, under load: STACK=local (as root; deploys it), or one that is up

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	nemesisFor  = flag.Duration("nemesis", 45*time.Second, "how long TestNemesis disturbs the cluster")
+	nemesisFor  = flag.Duration("nemesis", time.Minute, "how long TestNemesis disturbs the cluster")
 	nemesisSeed = flag.Uint64("nemesis-seed", 1, "what TestNemesis chooses (0: another choice each time)")
 )
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 )
@@ -25,6 +26,13 @@ func TestBlocksOlderThanGCTTL(t *testing.T) {
 	_, err := cursor.Exec(t.Context(), "BEGIN; DECLARE c CURSOR FOR SELECT v::text FROM t")
 	require.NoError(t, err)
 	require.Equal(t, "0", texts(t, cursor, "FETCH 1 FROM c"))
+	c.Exec(t, 0, "CREATE TABLE totals (id int PRIMARY KEY, v int)", "INSERT INTO totals VALUES (0, 0), (1, 0), (2, 0)")
+	var writers []*pgx.Conn
+	for i, level := range isolationLevels {
+		writers = append(writers, c.Connect(t, i))
+		_, err := writers[i].Exec(t.Context(), fmt.Sprintf("BEGIN ISOLATION LEVEL %s; UPDATE totals SET v = v + 1 WHERE id = %d", level, i))
+		require.NoError(t, err, level)
+	}
 
 	began := time.Now()
 	stop := writes(t, c, 0, "UPDATE t SET v = v + 1 WHERE id = 1 + $1 % 300")
@@ -47,6 +55,11 @@ func TestBlocksOlderThanGCTTL(t *testing.T) {
 	}
 	require.NoError(t, rows.Err())
 	require.Equal(t, 298, n)
+	for i, conn := range writers {
+		_, err := conn.Exec(t.Context(), fmt.Sprintf("UPDATE totals SET v = v + 1 WHERE id = %d; COMMIT", i))
+		require.NoError(t, err, isolationLevels[i])
+	}
+	require.EqualValues(t, 6, c.Int(t, 0, "SELECT sum(v) FROM totals"))
 
 	// Nothing but the blocks kept the versions.
 	exec("COMMIT")

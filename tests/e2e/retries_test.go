@@ -21,6 +21,7 @@ func TestRetriesThatNobodySees(t *testing.T) {
 	t.Run("rechecks", func(t *testing.T) { rechecks(t, c) })
 	t.Run("uncertainty", func(t *testing.T) { uncertainty(t, c) })
 	t.Run("large statements", func(t *testing.T) { largeStatements(t, c) })
+	t.Run("a million rows", func(t *testing.T) { millionRows(t, c) })
 }
 
 // catalogConflicts: queries on the catalogs take no part in conflict detection.
@@ -33,6 +34,9 @@ func catalogConflicts(t *testing.T, c *Cluster) {
 		load <- inBlock(loader, "SERIALIZABLE", "INSERT INTO loaded SELECT g, 'x' FROM generate_series(1, 6000) g",
 			"SELECT pg_sleep(11)", "INSERT INTO loaded VALUES (0, 'last')")
 	}()
+	copied := make(chan error, 1)
+	copier := c.Connect(t, 2)
+	go func() { copied <- slowCopy(t.Context(), copier) }()
 
 	conn := c.Connect(t, 0)
 	for i, level := range isolationLevels {
@@ -85,7 +89,22 @@ func catalogConflicts(t *testing.T, c *Cluster) {
 	close(stop)
 	require.NoError(t, <-changes)
 	require.NoError(t, <-load, "a load of 12 s")
-	require.EqualValues(t, 6001, c.Int(t, 0, "SELECT count(*) FROM loaded"))
+	require.NoError(t, <-copied, "a COPY of 12 s")
+	require.EqualValues(t, 2*6001, c.Int(t, 0, "SELECT count(*) FROM loaded"))
+}
+
+// slowCopy copies 6,001 rows at SERIALIZABLE. Its client sends the last one after the schema lease was renewed.
+func slowCopy(ctx context.Context, conn *pgx.Conn) error {
+	if _, err := conn.Exec(ctx, "SET default_transaction_isolation = serializable"); err != nil {
+		return err
+	}
+	_, err := conn.CopyFrom(ctx, pgx.Identifier{"loaded"}, []string{"id", "v"}, pgx.CopyFromSlice(6001, func(i int) ([]any, error) {
+		if i == 6000 {
+			pause(ctx, 11*time.Second)
+		}
+		return []any{-1 - i, "x"}, nil
+	}))
+	return err
 }
 
 // inBlock runs statements in one transaction block, once.
@@ -161,7 +180,7 @@ func uncertainty(t *testing.T, c *Cluster) {
 		for _, second := range []string{"one", "two"} {
 			for node := range c.Nodes() {
 				conn := c.Connect(t, node)
-				for i := range 112 { // 2,016 in all
+				for i := range 334 { // 1,002 through the three nodes
 					require.NoError(t, inBlock(conn, level, "SELECT sum(v) FROM one", "SELECT sum(v) FROM "+second), "%s, node %d, block %d, second table %s", level, node, i, second)
 				}
 			}
@@ -231,6 +250,26 @@ func largeStatements(t *testing.T, c *Cluster) {
 		require.GreaterOrEqual(t, v, 0)
 	}
 	require.NoError(t, tx.Rollback(t.Context()))
+}
+
+// millionRows: a SELECT whose first rows have left meets newer writes in other ranges, and still returns one
+// snapshot. The writes keep the sum at 0.
+func millionRows(t *testing.T, c *Cluster) {
+	const rows, part = 1_000_000, 50_000
+	c.Exec(t, 0, "CREATE TABLE million (id int PRIMARY KEY, v int)", "ALTER TABLE million SPLIT AT VALUES (250000), (500000), (750000)")
+	for from := 0; from < rows; from += part {
+		c.Exec(t, 0, fmt.Sprintf("INSERT INTO million SELECT g, 0 FROM generate_series(%d, %d) g", from, from+part-1))
+	}
+	defer writes(t, c, 1, "UPDATE million SET v = v + CASE WHEN id < 500000 THEN 1 ELSE -1 END WHERE id IN ($1::int, 999999 - $1::int)")()
+	for node := range c.Nodes() {
+		got, err := c.Connect(t, node).Query(t.Context(), "SELECT v FROM million")
+		require.NoError(t, err)
+		var v, sum int
+		tag, err := pgx.ForEachRow(got, []any{&v}, func() error { sum += v; return nil })
+		require.NoError(t, err, "node %d", node)
+		require.EqualValues(t, rows, tag.RowsAffected())
+		require.Zero(t, sum)
+	}
 }
 
 // storedSettings: the isolation level can be chosen for the cluster, a database, a role, a session.
