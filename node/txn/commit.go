@@ -84,7 +84,7 @@ func (t *Txn) commitReadOnly() error {
 	ts := t.txn.ReadTimestamp.Max(t.lockTimestamp)
 	t.state = committed
 	t.release()
-	if t.opts.ReadTimestamp.IsEmpty() {
+	if t.opts.ReadTimestamp.IsEmpty() && !t.db.has(PlantNoReadOnlyWait) {
 		return t.finish(ts)
 	}
 	t.commitTS = ts

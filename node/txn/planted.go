@@ -1,7 +1,7 @@
 package txn
 
-// Planted is a set of bugs that the simulator plants in transactions to prove that its checkers
-// find them. A real node has none.
+// Planted is a set of bugs that the simulator and other tests plant in transactions to prove that
+// they find them. A real node has none.
 type Planted uint8
 
 const (
@@ -16,6 +16,11 @@ const (
 	PlantPartialRefresh
 	// PlantForgottenWrite leaves the last write out of what a parallel commit lists (breaks S11).
 	PlantForgottenWrite
+	// PlantNoReadOnlyWait skips the commit wait of transactions that wrote nothing (breaks S1).
+	PlantNoReadOnlyWait
+	// PlantIgnoredSilence settles a snapshot on the clocks of the nodes that answered, and ignores
+	// the others (breaks S7).
+	PlantIgnoredSilence
 )
 
 func (db *DB) has(bug Planted) bool { return db.planted&bug != 0 }

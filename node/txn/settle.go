@@ -33,7 +33,7 @@ func (t *Txn) Settle(ctx context.Context, patient bool) error {
 	t.db.met.settled.Inc()
 	clock := t.db.clock
 	began := hlc.Timestamp{WallNanos: clock.PhysicalNow().UnixNano()}
-	settled := t.db.readClocks(ctx)
+	settled := t.db.readClocks(ctx) || t.db.has(PlantIgnoredSilence)
 	if !settled && patient {
 		if err := clock.WaitPast(ctx, began.Add(clock.MaxOffset())); err != nil {
 			return err

@@ -1,0 +1,179 @@
+package host
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/atolldb/atoll/node/hlc"
+	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/txn"
+)
+
+// skew is a clock offset that nodes tolerate.
+const skew = 150 * time.Millisecond
+
+func planting(bug txn.Planted) func(*Config) {
+	return func(cfg *Config) { cfg.TuneTxn = func(c *txn.Config) { c.Planted = bug } }
+}
+
+// readAndCommit returns what a client sees of a key in a transaction that writes nothing.
+func readAndCommit(t *testing.T, tx *txn.Txn, key keys.Key) string {
+	t.Helper()
+	r, err := tx.Get(t.Context(), key, txn.ReadOptions{})
+	require.NoError(t, err)
+	require.NoError(t, tx.Commit(t.Context()))
+	return string(r.Value)
+}
+
+// SAFETY S1: a read sees a version that is ahead of all clocks, while its writer is still in the
+// commit wait. Only the reader's own commit wait makes a later snapshot include that version.
+func TestSnapshotIncludesWhatAnEarlierReadSaw(t *testing.T) {
+	for name, c := range map[string]struct {
+		bug  txn.Planted
+		want string
+	}{
+		"correct": {0, "new"},
+		"planted": {txn.PlantNoReadOnlyWait, "old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes, _ := startVirtual(t, planting(c.bug), 0, 0, 0)
+				ctx, key := t.Context(), keys.TablePrefix(100)
+				write(t, nodes[0], key, "old")
+
+				// A new leaseholder's low-water mark pushes writes ahead like this (S4).
+				writer := nodes[0].DB.NewTxn(txn.Options{})
+				require.NoError(t, writer.ReadFrom(ctx, nodes[0].Clock.Now().Add(skew)))
+				require.NoError(t, writer.Put(ctx, key, []byte("new"), kv.Condition{}))
+				acknowledged := make(chan error, 1)
+				go func() { acknowledged <- writer.Commit(ctx) }()
+				time.Sleep(skew / 3)
+				require.Empty(t, acknowledged, "the writer waits, with or without the planted bug")
+
+				require.Equal(t, "new", readAndCommit(t, nodes[1].DB.NewTxn(txn.Options{}), key))
+				later := nodes[2].DB.NewTxn(txn.Options{})
+				require.NoError(t, later.Settle(ctx, false))
+				require.True(t, later.Settled())
+				require.Equal(t, c.want, readAndCommit(t, later, key))
+				require.NoError(t, <-acknowledged)
+			})
+		})
+	}
+}
+
+// SAFETY S7: the node with the fastest clock acknowledges a write, and the reader's gateway can't
+// reach it. The third node answers, but its clock is still below the write.
+func TestSnapshotIncludesWritesOfASilentNode(t *testing.T) {
+	for name, c := range map[string]struct {
+		bug              txn.Planted
+		patient, settled bool
+		want             string
+	}{
+		"keeps the uncertainty": {want: "new"},
+		"waits out the offset":  {patient: true, settled: true, want: "new"},
+		"planted":               {bug: txn.PlantIgnoredSilence, settled: true, want: "old"},
+		"planted, patient":      {bug: txn.PlantIgnoredSilence, patient: true, settled: true, want: "old"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes, net := startVirtual(t, planting(c.bug), 0, 0, skew)
+				gateway, fast, key := nodes[0], nodes[2], keys.TablePrefix(100)
+				// A batch to another leaseholder would carry the fast clock's reading there.
+				await(t, func() bool {
+					return send(t, fast, &kv.AdminTransferLeaseRequest{Key: key, Target: fast.Identity.Node}) == nil
+				})
+				write(t, fast, key, "old")
+				net.Cut(gateway.Identity.Node, fast.Identity.Node)
+				await(t, func() bool { return !gateway.Agent.Live(fast.Identity.Node) })
+				// So do heartbeats: the write and the round happen between two of them.
+				time.Sleep(time.Nanosecond)
+				write(t, fast, key, "new")
+
+				tx, asked := gateway.DB.NewTxn(txn.Options{}), net.Sent(raftnet.MethodClock)
+				require.NoError(t, tx.Settle(t.Context(), c.patient))
+				require.Equal(t, asked+1, net.Sent(raftnet.MethodClock), "the third node is asked")
+				settled := tx.Settled()
+				net.HealAll()
+				require.Equal(t, c.want, readAndCommit(t, tx, key))
+				require.Equal(t, c.settled, settled)
+			})
+		})
+	}
+}
+
+// failingCalls is a network on which calls to one node fail at once.
+type failingCalls struct {
+	Network
+	to keys.NodeID
+}
+
+func (f failingCalls) Call(ctx context.Context, to keys.NodeID, class raftnet.Class, m raftnet.Method, b []byte) ([]byte, error) {
+	if to == f.to {
+		return nil, errors.New("unknown method")
+	}
+	return f.Network.Call(ctx, to, class, m, b)
+}
+
+func TestClockRound(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes, net := startVirtual(t, planting(0), 0, skew, 0)
+		n, fast, third := nodes[0], nodes[1], nodes[2].Identity.Node
+		check := func(when string, via Network, all bool, takes time.Duration) {
+			t.Helper()
+			// The round gets a clock of its own, which no heartbeat forwards.
+			clock := hlc.NewClock(time.Now, maxOffset)
+			c := clocks{node: &Node{Identity: n.Identity, Directory: n.Directory, Agent: n.Agent, Net: via, Clock: clock}}
+			start, reading := time.Now(), fast.Clock.Now()
+			require.Equal(t, all, c.round(), when)
+			require.Equal(t, takes, time.Since(start), when)
+			require.True(t, reading.Less(clock.Now()), "%s: the clock is forwarded", when)
+		}
+		check("all nodes answer", n.Net, true, 0)
+		check("a call fails", failingCalls{n.Net, third}, false, 0)
+		net.Cut(n.Identity.Node, third)
+		check("a live node is silent", n.Net, false, maxOffset)
+		await(t, func() bool { return !n.Agent.Live(third) })
+		check("a node is not live", n.Net, false, 0)
+		net.HealAll()
+		await(t, func() bool { return n.Agent.Live(third) })
+		check("the node is back", n.Net, true, 0)
+	})
+}
+
+func TestTakeClockReading(t *testing.T) {
+	now, members := time.Unix(1000, 0), []keys.NodeID{1, 2, 3}
+	own := hlc.Timestamp{WallNanos: now.UnixNano()}
+	ahead := hlc.Timestamp{WallNanos: now.Add(maxOffset).UnixNano(), Logical: 7}
+	answer := func(ts hlc.Timestamp, nodes ...keys.NodeID) []byte {
+		b := binary.BigEndian.AppendUint64(nil, uint64(ts.WallNanos))
+		b = binary.BigEndian.AppendUint32(b, uint32(ts.Logical))
+		return binary.BigEndian.AppendUint64(b, digest(nodes))
+	}
+	for name, c := range map[string]struct {
+		answer []byte
+		counts bool
+		clock  hlc.Timestamp
+	}{
+		"behind":                {answer(own.Add(-skew), members...), true, own},
+		"at the maximum offset": {answer(ahead, members...), true, ahead.Next()},
+		"beyond it":             {answer(ahead.Add(1), members...), false, own},
+		"one more member":       {answer(ahead, 1, 2, 3, 4), false, ahead.Next()},
+		"another member":        {answer(ahead, 1, 2, 4), false, ahead.Next()},
+		"negative wall time":    {answer(hlc.Timestamp{WallNanos: -1}, members...), false, own},
+		"negative logical time": {answer(hlc.Timestamp{WallNanos: ahead.WallNanos, Logical: -1}, members...), false, own},
+		"truncated":             {answer(ahead, members...)[:clockAnswer-1], false, own},
+		"with a newer field":    {append(answer(ahead, members...), 1), true, ahead.Next()},
+	} {
+		n := &Node{Clock: hlc.NewClock(func() time.Time { return now }, maxOffset)}
+		require.Equal(t, c.counts, (&clocks{node: n}).take(c.answer, members), name)
+		require.Equal(t, c.clock, n.Clock.Now(), name)
+	}
+}
