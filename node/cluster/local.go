@@ -147,8 +147,8 @@ func (l *Local) Load() error {
 	if !ok {
 		return l.loadHeard()
 	}
-	return fmt.Errorf("cluster: %w: another node has seen it in a later state (%s). It may have forgotten votes and entries that it acknowledged, and never takes part again (SAFETY S18): empty the folder and start the node again; it joins as a new one, and gets its data from the others",
-		storage.ErrRolledBack, why)
+	return fmt.Errorf("cluster: %w: another node has seen it in a later state (%s). It may have forgotten votes and entries that it acknowledged, and never takes part again (SAFETY S18): %s",
+		storage.ErrRolledBack, why, storage.WhatHelps)
 }
 
 func (l *Local) getUint(key string) (uint64, error) {

@@ -37,8 +37,12 @@ func (e *DamagedError) Error() string {
 // Unwrap returns the cause.
 func (e *DamagedError) Unwrap() error { return e.Err }
 
-// whatHelps ends the message of an error about a store that can't be used as it is.
-const whatHelps = "empty the store's folder and start the node again: it joins as a new one, and gets its data from the others"
+// WhatHelps ends the message of an error about a store that can't be used as it is. Its commands
+// delete nothing, because the node can't know whether other copies of its data are left.
+const WhatHelps = "if all other nodes are live and have its data, move the --store folder aside (`mv STORE STORE.old`) " +
+	"and start the node again: it joins as a new one. " +
+	"If it may be the last copy, keep it: `atoll recover plan --out FILE` shows what would be lost. " +
+	`For Kubernetes, see "A store is damaged" in docs/operations.md`
 
 // explain says what an operator can do about an error, where that is known.
 func explain(err error) error {
@@ -49,7 +53,7 @@ func explain(err error) error {
 	case errors.Is(err, syscall.EROFS):
 		return fmt.Errorf("the file system is read-only. Linux makes it so after a disk error: look at dmesg, then repair or replace the disk: %w", err)
 	case errors.As(err, &damaged):
-		return fmt.Errorf("%w. Check the disk and the memory; then %s", err, whatHelps)
+		return fmt.Errorf("%w. Check the disk and the memory; then, %s", err, WhatHelps)
 	}
 	return err
 }

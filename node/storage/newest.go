@@ -56,8 +56,8 @@ func openNewestWAL(fs FS, dir string) (*newestWAL, error) {
 			return n, nil
 		}
 	}
-	return nil, fmt.Errorf("storage: %w: %s is missing, and with it votes and entries that this node acknowledged (SAFETY S18). Put the file back; or %s",
-		ErrRolledBack, fs.PathJoin(dir, fmt.Sprintf("%06d.log", n.num)), whatHelps)
+	return nil, fmt.Errorf("storage: %w: %s is missing, and with it votes and entries that this node acknowledged (SAFETY S18). Put the file back; or, %s",
+		ErrRolledBack, fs.PathJoin(dir, fmt.Sprintf("%06d.log", n.num)), WhatHelps)
 }
 
 // Remove implements vfs.FS.
