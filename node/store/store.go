@@ -389,11 +389,14 @@ func (s *Store) overlapping(span keys.Span, descs []kv.RangeDescriptor) []kv.Ran
 	return out
 }
 
-// RangesIn returns the ranges of which this node has data in a span.
+// RangesIn returns the ranges of which this node has data in a span of the state engine.
+// Range-local keys sort within the bounds of the meta range, but count for the range that owns them.
 func (s *Store) RangesIn(span keys.Span) []keys.RangeID {
 	var out []keys.RangeID
-	for _, d := range s.overlapping(span, nil) {
-		out = append(out, d.RangeID)
+	for _, d := range s.overlapping(keys.Span{Key: keys.MinKey, EndKey: keys.MaxKey}, nil) {
+		if slices.ContainsFunc(group.ReplicatedSpans(&d), span.Overlaps) {
+			out = append(out, d.RangeID)
+		}
 	}
 	return out
 }
