@@ -14,7 +14,10 @@ import (
 // TestBlocksOlderThanGCTTL: what open transactions read stays, on whatever node they are, and goes when they end.
 func TestBlocksOlderThanGCTTL(t *testing.T) {
 	const ttl = 2 * time.Second
-	c := StartCluster(t, WithNodeArgs("--gc-ttl="+ttl.String()))
+	c := StartCluster(t, WithNodeArgs("--gc-ttl="+ttl.String(), "--gc-max-txn-age=90m"))
+	for node := range 3 {
+		require.Equal(t, 5400.0, c.metric(t, node, "atoll_store_max_txn_age_seconds"), "node %d", node)
+	}
 	c.Exec(t, 0, "CREATE TABLE t (id int PRIMARY KEY, v int)", "INSERT INTO t SELECT g, 0 FROM generate_series(1, 300) g")
 	report, cursor := c.Connect(t, 1), c.Connect(t, 2)
 	exec := func(sql string) {
