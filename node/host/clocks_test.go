@@ -34,14 +34,21 @@ func readAndCommit(t *testing.T, tx *txn.Txn, key keys.Key) string {
 }
 
 // SAFETY S1: a read sees a version that is ahead of all clocks, while its writer is still in the
-// commit wait. Only the reader's own commit wait makes a later snapshot include that version.
+// commit wait. The read must wait as well, or a later snapshot lacks a version that a client has seen.
+// A wait at the reader's commit would not do: it may never commit.
 func TestSnapshotIncludesWhatAnEarlierReadSaw(t *testing.T) {
 	for name, c := range map[string]struct {
-		bug  txn.Planted
-		want string
+		bug   txn.Planted
+		level kv.Isolation
+		read  txn.ReadOptions
+		want  string
 	}{
-		"correct": {0, "new"},
-		"planted": {txn.PlantNoReadOnlyWait, "old"},
+		"serializable":    {level: kv.Serializable, want: "new"},
+		"repeatable read": {level: kv.Snapshot, want: "new"},
+		"read committed":  {level: kv.ReadCommitted, want: "new"},
+		"locking":         {level: kv.ReadCommitted, read: txn.ReadOptions{Lock: kv.LockExclusive}, want: "new"},
+		"newest":          {level: kv.ReadCommitted, read: txn.ReadOptions{Newest: true}, want: "new"},
+		"planted":         {bug: txn.PlantNoReadWait, want: "old"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -58,7 +65,11 @@ func TestSnapshotIncludesWhatAnEarlierReadSaw(t *testing.T) {
 				time.Sleep(skew / 3)
 				require.Empty(t, acknowledged, "the writer waits, with or without the planted bug")
 
-				require.Equal(t, "new", readAndCommit(t, nodes[1].DB.NewTxn(txn.Options{}), key))
+				reader := nodes[1].DB.NewTxn(txn.Options{Isolation: c.level})
+				seen, err := reader.Get(ctx, key, c.read)
+				require.NoError(t, err)
+				require.Equal(t, "new", string(seen.Value))
+				require.NoError(t, reader.Rollback(ctx))
 				later := nodes[2].DB.NewTxn(txn.Options{})
 				require.NoError(t, later.Settle(ctx, false))
 				require.True(t, later.Settled())

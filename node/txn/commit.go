@@ -84,7 +84,7 @@ func (t *Txn) commitReadOnly() error {
 	ts := t.txn.ReadTimestamp.Max(t.lockTimestamp)
 	t.state = committed
 	t.release()
-	if t.opts.ReadTimestamp.IsEmpty() && !t.db.has(PlantNoReadOnlyWait) {
+	if t.opts.ReadTimestamp.IsEmpty() {
 		return t.finish(ts)
 	}
 	t.commitTS = ts
@@ -96,20 +96,39 @@ func (t *Txn) commitReadOnly() error {
 func (t *Txn) finish(ts hlc.Timestamp) error {
 	t.state, t.commitTS = committed, ts
 	t.db.hb.remove(t)
-	if now := t.db.clock.Now(); ts.LessEq(now) || t.db.has(PlantNoCommitWait) {
-		return nil
-	}
-	t.db.met.commitWaits.Inc()
-	start := time.Now()
-	for !ts.LessEq(t.db.clock.Now()) {
-		if time.Since(start) > commitTimeout {
-			return &kv.AmbiguousError{Detail: fmt.Sprintf("committed at %s, which this node's clock does not reach; check the clocks", ts)}
-		}
-		// The clock may also be forwarded by a message: look again soon.
-		ahead := time.Duration(ts.WallNanos - t.db.clock.PhysicalNow().UnixNano())
-		time.Sleep(min(max(ahead, time.Microsecond), 5*time.Millisecond))
+	if !t.db.awaitClock(context.Background(), ts) {
+		return &kv.AmbiguousError{Detail: fmt.Sprintf("committed at %s, which this node's clock does not reach; check the clocks", ts)}
 	}
 	return nil
+}
+
+// awaitRead is the commit wait of a read at ts (S1). The read may have seen a version that is ahead of all
+// clocks. Its client must not learn of it while a new snapshot on another node could still miss it.
+func (t *Txn) awaitRead(ctx context.Context, ts hlc.Timestamp) error {
+	if !t.opts.ReadTimestamp.IsEmpty() || t.db.has(PlantNoReadWait) || t.db.awaitClock(ctx, ts) {
+		return nil
+	}
+	if err := ctx.Err(); err != nil {
+		return t.fail(ctx, err)
+	}
+	return t.fail(ctx, &kv.RetryError{Reason: kv.RetryUncertainty, Detail: fmt.Sprintf("read at %s, which this node's clock does not reach; check the clocks", ts)})
+}
+
+// awaitClock waits until the clock has reached ts. It returns false if ctx ends or commitTimeout passes first.
+func (db *DB) awaitClock(ctx context.Context, ts hlc.Timestamp) bool {
+	if ts.LessEq(db.clock.Now()) || db.has(PlantNoCommitWait) {
+		return true
+	}
+	db.met.commitWaits.Inc()
+	for start := time.Now(); !ts.LessEq(db.clock.Now()); {
+		if ctx.Err() != nil || time.Since(start) > commitTimeout {
+			return false
+		}
+		// The clock may also be forwarded by a message: look again soon.
+		ahead := time.Duration(ts.WallNanos - db.clock.PhysicalNow().UnixNano())
+		time.Sleep(min(max(ahead, time.Microsecond), 5*time.Millisecond))
+	}
+	return true
 }
 
 // commitWrites chooses the way and returns the commit timestamp.

@@ -36,7 +36,7 @@ func (m *metrics) init(reg prometheus.Registerer) {
 	m.recoveries = counter("recoveries_total", "Parallel commits whose outcome the coordinator had to find.")
 	m.ambiguous = counter("ambiguous_total", "Commits whose outcome stayed unknown.")
 	m.heartbeats = counter("heartbeats_total", "Heartbeats of transaction records.")
-	m.commitWaits = counter("commit_waits_total", "Commits that waited for the clock.")
+	m.commitWaits = counter("commit_waits_total", "Commits and reads that waited for the clock.")
 	m.settled = counter("settled_total", "Snapshots for which all nodes' clocks were read.")
 	m.droppedCleanups = counter("dropped_cleanups_total", "Background resolutions given up; readers resolve what is left.")
 }

@@ -16,8 +16,8 @@ const (
 	PlantPartialRefresh
 	// PlantForgottenWrite leaves the last write out of what a parallel commit lists (breaks S11).
 	PlantForgottenWrite
-	// PlantNoReadOnlyWait skips the commit wait of transactions that wrote nothing (breaks S1).
-	PlantNoReadOnlyWait
+	// PlantNoReadWait returns reads whose timestamp is ahead of the clock at once (breaks S1).
+	PlantNoReadWait
 	// PlantIgnoredSilence settles a snapshot on the clocks of the nodes that answered, and ignores
 	// the others (breaks S7).
 	PlantIgnoredSilence

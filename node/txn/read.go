@@ -430,7 +430,7 @@ func (t *Txn) sendMoving(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchRes
 			if (ba.CanForwardReadTimestamp || len(ba.RefreshSpans) > 0) && br.Txn != nil && t.txn.ReadTimestamp.Less(br.Txn.ReadTimestamp) {
 				t.forwarded(br.Txn.ReadTimestamp)
 			}
-			return br, nil
+			return br, t.awaitRead(ctx, t.txn.ReadTimestamp)
 		}
 		if err := t.move(ctx, err, moves); err != nil {
 			return nil, err
@@ -458,7 +458,10 @@ func (t *Txn) sendUnchecked(ctx context.Context, ba *kv.BatchRequest) (*kv.Batch
 		return nil, t.fail(ctx, err)
 	}
 	t.learn(br.Txn)
-	return br, complete(ba, br)
+	if err := complete(ba, br); err != nil {
+		return nil, err
+	}
+	return br, t.awaitRead(ctx, p.ReadTimestamp)
 }
 
 // pastFrom is the age from which on a replica without the lease might answer a read.

@@ -168,10 +168,13 @@ func (t *Txn) sendLocking(ctx context.Context, ba *kv.BatchRequest, uncertain hl
 			if t.learn(br.Txn); br.Txn != nil {
 				t.lockTimestamp.Forward(br.Txn.ReadTimestamp)
 			}
-			if !locksAny(ba.Requests) {
-				return br, nil
+			readAt := p.ReadTimestamp.Max(t.lockTimestamp)
+			if locksAny(ba.Requests) {
+				if err := t.gotLocks(ba.Requests, br); err != nil {
+					return nil, err
+				}
 			}
-			return br, t.gotLocks(ba.Requests, br)
+			return br, t.awaitRead(ctx, readAt)
 		}
 		// A batch over several ranges does not move by itself. The rows that it has locked so far
 		// stay as they are.
