@@ -27,9 +27,7 @@ func crossedChanges(t *testing.T, dsn string) {
 			var pid int
 			return other.QueryRow(sqlContext(t), "select pid from pg_stat_activity where state = 'active' and query like 'alter table crossed%'").Scan(&pid)
 		})
-		if _, err := user.Exec(sqlContext(t), "grant select on crossed to public", pgx.QueryExecModeSimpleProtocol); err != nil {
-			requireCode(t, pgerrcode.SerializationFailure, err)
-		}
+		mustExec(t, user, "grant select on crossed to public")
 		mustExec(t, user, "rollback")
 		require.NoError(t, <-done)
 		mustExec(t, other, "select * from crossed")
@@ -58,21 +56,17 @@ func failedBlock(t *testing.T, dsn string) {
 	}
 }
 
-// lateFailure: an ALTER TABLE that fails after it has got the table, and is taken back, keeps nobody
-// from it, its own block included.
-func lateFailure(t *testing.T, dsn string) {
+// undoneAlter: an ALTER TABLE that is rolled back to a savepoint keeps nobody from the table,
+// its own block included.
+func undoneAlter(t *testing.T, dsn string) {
 	a, b := connect(t, dsn), connect(t, dsn)
 	mustExec(t, a, "create table late (id int primary key); create table before (id int primary key)")
 	mustExec(t, b, "set lock_timeout = '5s'")
 	mustExec(t, a, "begin isolation level repeatable read; select * from before; savepoint s; set lock_timeout = '5s'")
-	if _, err := a.Exec(sqlContext(t), "alter table late add column x int", pgx.QueryExecModeSimpleProtocol); err != nil {
-		requireCode(t, pgerrcode.SerializationFailure, err)
-		mustExec(t, a, "rollback to s")
-		mustExec(t, b, "select * from late")
-	}
-	if _, err := a.Exec(sqlContext(t), "select * from late", pgx.QueryExecModeSimpleProtocol); err != nil {
-		requireCode(t, pgerrcode.SerializationFailure, err)
-	}
+	mustExec(t, a, "alter table late add column x int")
+	mustExec(t, a, "rollback to s")
+	mustExec(t, b, "select * from late")
+	mustExec(t, a, "select * from late")
 	mustExec(t, a, "rollback")
 	mustExec(t, b, "select * from late")
 }

@@ -138,7 +138,7 @@ func TestClients(t *testing.T) {
 	t.Run("a block that could not lock what it wrote", func(t *testing.T) { writtenBeforeLock(t, dsn) })
 	t.Run("changes that cross", func(t *testing.T) { crossedChanges(t, dsn) })
 	t.Run("a failed block", func(t *testing.T) { failedBlock(t, dsn) })
-	t.Run("a change that fails late", func(t *testing.T) { lateFailure(t, dsn) })
+	t.Run("a change that is rolled back frees its table", func(t *testing.T) { undoneAlter(t, dsn) })
 	t.Run("LOCK TABLE", func(t *testing.T) { lockTable(t, dsn) })
 	t.Run("the lock of migrations", func(t *testing.T) { migrationLock(t, dsn) })
 	t.Run("a deadlock of a row and a table", func(t *testing.T) { rowAndTable(t, dsn) })

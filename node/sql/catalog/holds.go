@@ -131,6 +131,9 @@ func (c *Collection) leaveOld(now *Header) bool {
 	old := func(p pin) bool { return p.desc.Head().ID == now.ID && p.desc.Head().Version != now.Version }
 	p, ok := c.pins[now.ID]
 	if ok = ok && old(p); ok {
+		if slices.Contains(c.fresh, now.ID) && p.desc.Head().Version < now.defined() {
+			return false // only the failing statement used the old definition, so the transaction owes no check
+		}
 		c.owe(p)
 	}
 	if c.settle(now) != nil {

@@ -112,8 +112,8 @@ func (e *RestartError) Unwrap() error {
 	return &kv.RetryError{Detail: e.Reason}
 }
 
-// IsRestart reports whether err holds a RestartError. The session retries it as a
-// transaction restart (SAFETY S14), or else reports SQLSTATE 40001.
+// IsRestart reports whether err holds a RestartError. The session runs the statement
+// again (SAFETY S14), or else reports SQLSTATE 40001.
 func IsRestart(err error) bool {
 	var r *RestartError
 	return errors.As(err, &r)

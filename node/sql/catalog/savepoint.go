@@ -27,6 +27,22 @@ func (c *Collection) Savepoint() Savepoint {
 	return Savepoint{maps.Clone(c.locked), maps.Clone(c.beside), uses}
 }
 
+// PrepareRetry lets a READ COMMITTED statement that began at sp and failed with a RestartError see the newest
+// definitions. The caller then rolls back to sp. It reports false if earlier statements may have lost a definition or
+// a lock that they rely on: a retry would hide that (SAFETY S27).
+func (c *Collection) PrepareRetry(ctx context.Context, sp Savepoint) bool {
+	if len(c.owed) > 0 {
+		return false
+	}
+	for _, holder := range sp.locked {
+		if !c.m.works(holder) {
+			return false
+		}
+	}
+	c.StatementDone(true)       // none of its writes will remain
+	return c.m.sync(ctx) == nil // this node may not have heard of the change yet
+}
+
 // UnlockSince gives back what was locked, or only used, since a savepoint. It must run after the transaction's rollback to that, and
 // before RolledBack.
 func (c *Collection) UnlockSince(ctx context.Context, sp Savepoint) {

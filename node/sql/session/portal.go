@@ -280,6 +280,10 @@ func (pt *portal) retry(ctx context.Context, out client.RowWriter, maxRows int64
 	s := pt.p.s
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
 	settings := s.vars.assigned
+	start := s.statementSavepoint(pt.p.cmd)
+	if start != nil {
+		defer s.tx.kv.Release(start.token)
+	}
 	for attempt := 0; ; attempt++ {
 		committing := false
 		suspended, tag, err = pt.step(ctx, out, maxRows, last)
@@ -296,7 +300,7 @@ func (pt *portal) retry(ctx context.Context, out client.RowWriter, maxRows int64
 			return suspended, tag, err
 		}
 		again := retryable(err) && attempt < s.vars.integer("atoll.max_retries") || pt.metLock(err, committing)
-		if !again || !s.restart(ctx, pt, out, err, committing) {
+		if !again || !s.restart(ctx, pt, out, start, err, committing) {
 			return suspended, tag, err
 		}
 		s.restoreSettings(settings) // those of set_config
@@ -391,14 +395,18 @@ func retryable(err error) bool { return txn.IsRetryable(err) || catalog.IsRestar
 // restart prepares another run of the statement after a conflict, if nobody can notice
 // (SAFETY S14): no row has left, and the statement is the first of its block. In READ
 // COMMITTED a later one may be run again as well, and what it has locked stays locked. committing says
-// that the commit of the implicit block has failed: all of the block is undone.
-func (s *Session) restart(ctx context.Context, pt *portal, out client.RowWriter, cause error, committing bool) bool {
+// that the commit of the implicit block has failed: all of the block is undone. start is the statement's own
+// savepoint, if it has one.
+func (s *Session) restart(ctx context.Context, pt *portal, out client.RowWriter, start *savepoint, cause error, committing bool) bool {
 	pt.stop()
 	if !out.Retract() {
 		return false
 	}
 	var retry *kv.RetryError
 	s.settle = errors.As(cause, &retry) && (retry.Reason == kv.RetryUncertainty || retry.Reason == kv.RetrySerializable)
+	if start != nil && !committing && catalog.IsRestart(cause) {
+		return s.restartFrom(ctx, start)
+	}
 	// A schema that has changed needs a new view of the catalog as well.
 	if retry != nil && !committing && !catalog.IsRestart(cause) && s.tx.kv.CanRetryStatement() && s.tx.kv.RestartStatement(ctx) == nil {
 		if s.view != nil && s.view.RolledBack(ctx) != nil {

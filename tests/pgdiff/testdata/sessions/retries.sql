@@ -1,0 +1,102 @@
+-- Schema retry: a table is dropped while DROP TABLE waits for another one. Earlier statements keep their effects.
+a CREATE TABLE kept$ (n int); CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
+c BEGIN
+c INSERT INTO busy$ VALUES (1)
+a BEGIN
+a INSERT INTO kept$ VALUES (1)
+a& DROP TABLE IF EXISTS busy$, t$
+b& DROP TABLE t$
+b
+c COMMIT
+a
+a COMMIT
+b SELECT * FROM kept$
+b SELECT * FROM busy$
+
+-- Schema retry: the table is missing at the second try. The client's savepoint still works.
+a CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
+c BEGIN
+c INSERT INTO busy$ VALUES (1)
+a BEGIN
+a SAVEPOINT s
+a& DROP TABLE busy$, t$
+b& DROP TABLE t$
+b
+c COMMIT
+a
+a ROLLBACK TO s
+a COMMIT
+b SELECT * FROM busy$
+
+-- Schema retry: the name means another table now. The old one is free, and earlier locks stay.
+a CREATE TABLE kept$ (n int); CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int); INSERT INTO t$ VALUES (1)
+c BEGIN
+c INSERT INTO busy$ VALUES (1)
+a BEGIN
+a& ALTER TABLE kept$ ADD COLUMN w int
+a
+a& DROP TABLE busy$, t$
+b& ALTER TABLE t$ RENAME TO old$
+b
+b CREATE TABLE t$ (n int); INSERT INTO t$ VALUES (2)
+c COMMIT
+a
+b INSERT INTO old$ VALUES (3)
+c SELECT * FROM kept$
+a COMMIT
+b SELECT * FROM t$
+b SELECT * FROM old$ ORDER BY n
+b SELECT w FROM kept$
+
+-- Schema retry: LOCK TABLE waits for a block that replaces the table.
+a CREATE TABLE t$ (n int)
+b BEGIN
+b LOCK TABLE t$ IN SHARE UPDATE EXCLUSIVE MODE
+a BEGIN
+a SELECT 1
+a& LOCK TABLE t$ IN SHARE UPDATE EXCLUSIVE MODE
+b& ALTER TABLE t$ RENAME TO old$; CREATE TABLE t$ (n int); COMMIT
+b
+a
+c BEGIN
+c LOCK TABLE t$ IN SHARE UPDATE EXCLUSIVE MODE
+a COMMIT
+
+-- Schema retry: a table is altered while GRANT waits for another one. Both changes take effect.
+a CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
+c BEGIN
+c GRANT INSERT ON busy$ TO PUBLIC
+a BEGIN
+a SELECT 1
+a& GRANT SELECT ON busy$, t$ TO PUBLIC
+b& ALTER TABLE t$ ALTER n SET DEFAULT 7
+b
+c ROLLBACK
+a
+a COMMIT
+b INSERT INTO t$ DEFAULT VALUES RETURNING n
+b SELECT count(*) FROM pg_class WHERE relname IN ('busy$', 't$') AND relacl IS NOT NULL
+
+-- Schema retry: the block does not wait for a lock that its own first try took.
+a CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
+c BEGIN
+c GRANT INSERT ON busy$ TO PUBLIC
+a BEGIN
+a SELECT 1
+a& GRANT SELECT ON busy$, t$ TO PUBLIC
+b& ALTER TABLE t$ RENAME TO old$
+b
+b CREATE TABLE t$ (n int)
+c ROLLBACK
+a
+a ALTER TABLE old$ ADD COLUMN w int
+a COMMIT
+
+-- Schema retry: there is none if an earlier statement wrote under the old definition.
+-- differs: 40001, because the rows may not fit the new definition
+a CREATE TABLE t$ (n int)
+a BEGIN
+a INSERT INTO t$ VALUES (1)
+b GRANT SELECT ON t$ TO PUBLIC
+a ALTER TABLE t$ ADD COLUMN w int
+a COMMIT
