@@ -76,15 +76,15 @@ func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt, cascade b
 			return err
 		}
 		if rel == nil {
-			full := name
-			if schema != "" {
-				full = schema + "." + name
-			}
 			if s.MissingOk {
 				x.notice(pgerrcode.UndefinedTable, "%s %q does not exist, skipping", word, name)
 				continue
 			}
-			return pgerror.New(pgerrcode.UndefinedTable, "%s %q does not exist", word, full)
+			code := pgerrcode.UndefinedTable
+			if s.RemoveType == ast.ObjectType_OBJECT_INDEX {
+				code = pgerrcode.UndefinedObject
+			}
+			return pgerror.New(code, "%s %q does not exist", word, name)
 		}
 		if err := rightKind(rel, s.RemoveType, name, word); err != nil {
 			return err

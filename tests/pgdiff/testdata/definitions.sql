@@ -54,3 +54,7 @@ CREATE TABLE q (a int DEFAULT 1 + 2 * 3, b int DEFAULT (1 + 2) * 3, c text DEFAU
 SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = 'q'::regclass ORDER BY adnum;
 SELECT pg_get_expr(adbin, adrelid, true) FROM pg_attrdef WHERE adrelid = 'q'::regclass ORDER BY adnum;
 DROP TABLE p, q;
+DROP INDEX missing;
+DROP INDEX public.missing;
+DROP TABLE public.missing;
+DROP SEQUENCE public.missing;
