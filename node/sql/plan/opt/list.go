@@ -24,17 +24,17 @@ const (
 	maxListedSpans = 10_000
 )
 
-// inList returns the subquery of a condition x IN (SELECT y ...) that compares x and y as they are, and runs once.
-func inList(p expr.Expr) (*expr.Subquery, bool) {
+// inList reports whether p is a condition x IN (SELECT y ...) that compares x and y as they are, and runs once.
+func (b *builder) inList(p expr.Expr) bool {
 	s, ok := p.(*expr.Subquery)
 	if !ok || s.Kind != expr.AnySubquery || !s.Hash || len(s.Test) != 1 {
-		return nil, false
+		return false
 	}
 	if _, plain := s.Cmp.(*expr.Compare); !plain {
-		return nil, false
+		return false
 	}
 	n, ok := s.Plan.(logical.Node)
-	return s, ok && len(logical.Free(n)) == 0
+	return ok && len(logical.Free(n)) == 0 && !b.readsRounds(n)
 }
 
 // listPath finds a way to read a table by the values of a subquery, and up to how many of them it is better than best.
@@ -48,7 +48,7 @@ func (b *builder) listPath(s *logical.Scan, preds []expr.Expr, need logical.Set,
 	}
 	whole := 0.0
 	for i, p := range preds {
-		if _, ok := inList(p); !ok {
+		if !b.inList(p) {
 			continue
 		}
 		if whole == 0 {
