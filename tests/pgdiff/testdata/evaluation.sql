@@ -89,3 +89,9 @@ WITH q AS (SELECT nextval('s') n FROM generate_series(1, 3)) SELECT n, currval('
 SELECT v % 3 FROM (SELECT id, nextval('s') v FROM t LIMIT 9) q WHERE v % 3 = 0 LIMIT 1;
 SELECT nextval('s');
 SELECT nextval('s') - currval('s') FROM generate_series(1, 3);
+SELECT id, ref FROM numbered WHERE v = 'g' ORDER BY id;
+SELECT array_agg(n - currval('s')) FROM (SELECT nextval('s') n FROM generate_series(1, 3)) q;
+INSERT INTO numbered (v) VALUES ('h'), ('i') RETURNING id, (SELECT currval('numbered_id_seq') WHERE v > '');
+CREATE TABLE upserted (id serial, k int UNIQUE, ref bigint);
+INSERT INTO upserted (k) VALUES (1), (2), (3);
+INSERT INTO upserted (k) VALUES (1), (2), (3) ON CONFLICT (k) DO UPDATE SET ref = currval('upserted_id_seq') RETURNING k, ref;

@@ -110,7 +110,8 @@ type builder struct {
 	singled map[*physical.CTE]bool
 	noSets  bool // the subquery at hand runs for few outer rows: see subquery
 	// once holds the subqueries of the scan at hand that are planned: see scan.
-	once map[logical.Node]*expr.Subquery
+	once      map[logical.Node]*expr.Subquery
+	sequences sequenceCalls
 }
 
 // frame is a row that a subplan can refer to.
@@ -138,6 +139,7 @@ func (b *builder) number(p *physical.Plan) {
 	walk = func(n physical.Node) {
 		n.Info().ID = p.Nodes
 		p.Nodes++
+		n.Info().Single = n.Info().Single || b.sequences.rowByRow()
 		for _, in := range n.Inputs() {
 			walk(in)
 		}
@@ -221,6 +223,8 @@ func (b *builder) compile(e expr.Expr, at layout) (expr.Expr, error) {
 			return b.outer(v)
 		case *expr.Subquery:
 			return b.subquery(v, at)
+		case *expr.Call:
+			b.sequences.note(v)
 		}
 		return x, nil
 	})

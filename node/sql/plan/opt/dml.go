@@ -44,7 +44,6 @@ func (b *builder) insert(v *logical.Insert) (physical.Node, error) {
 		if n.Returning, err = b.compileAll(v.Returning.Exprs, at); err != nil {
 			return nil, err
 		}
-		b.rowByRow(in, n.Returning)
 	}
 	if c := v.Conflict; c != nil {
 		n.Conflict = &physical.Conflict{Arbiters: c.Arbiters, Update: c.Update}

@@ -53,7 +53,6 @@ func (b *builder) filterOver(in physical.Node, preds []expr.Expr) (physical.Node
 	if err != nil {
 		return nil, err
 	}
-	b.rowByRow(in, l)
 	n := &physical.Filter{In: in, Preds: l, Base: like(in)}
 	n.Rows = math.Max(1, in.Info().Rows*selectivity(preds))
 	n.Cost += in.Info().Rows * cpuOperator * float64(len(preds))
@@ -252,6 +251,5 @@ func (b *builder) project(v *logical.Project, need logical.Set, want *order) (ph
 	}
 	n := &physical.Project{In: in, Exprs: l, Base: like(in)}
 	n.Cols = cols
-	b.rowByRow(in, l)
 	return n, ordered, nil
 }

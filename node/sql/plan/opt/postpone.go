@@ -126,21 +126,21 @@ func (p *postponed) below() (*logical.Project, bool) {
 	return low, true
 }
 
-// rowByRow makes the operators below compute one row at a time if expressions over their rows ask for the
-// last value of a sequence: that is the one which the row at hand took.
-func (b *builder) rowByRow(in physical.Node, l []expr.Expr) {
-	asks := false
-	for _, e := range l {
-		expr.Walk(e, func(x expr.Expr) bool {
-			c, ok := x.(*expr.Call)
-			asks = asks || ok && (c.Name == "currval" || c.Name == "lastval")
-			return !asks
-		})
-	}
-	if asks {
-		b.single(in, false)
+// sequenceCalls says what a statement does with sequences.
+type sequenceCalls struct{ advances, reads bool }
+
+func (s *sequenceCalls) note(c *expr.Call) {
+	switch c.Name {
+	case "nextval", "setval":
+		s.advances = true
+	case "currval", "lastval":
+		s.reads = true
 	}
 }
+
+// rowByRow reports whether every operator must compute one row at a time. In batches, currval would return
+// the value that another row took.
+func (s *sequenceCalls) rowByRow() bool { return s.advances && s.reads }
 
 // single finds the operators below a LIMIT that call volatile functions, and whose rows are not all
 // taken as soon as they are there. direct: those of n are, as many as are asked for. It reports

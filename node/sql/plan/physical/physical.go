@@ -27,7 +27,8 @@ type Base struct {
 	// ID numbers the plan's operators, for EXPLAIN ANALYZE.
 	ID int
 	// Single: its rows are computed one at a time, as they are taken. It calls volatile
-	// functions, and the operators above may need only some of its rows.
+	// functions, and the operators above may need only some of its rows. Or the statement
+	// calls both nextval and currval.
 	Single bool
 }
 
