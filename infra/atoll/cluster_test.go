@@ -526,6 +526,7 @@ func TestMonitoringIsOptional(t *testing.T) {
 	e := ok(t, nil, map[string]any{"monitoring": true})
 	require.Len(t, e.ofType("ServiceMonitor"), 1)
 	require.Len(t, e.ofType("PrometheusRule"), 1)
+	require.Regexp(t, `atoll_certificate_expiry_seconds\{[^}]*\}\) < 30 \* 86400`, e.get(t, "atoll-monitoring-alerts").inputs)
 	require.True(t, json.Valid([]byte(dashboard)))
 	require.NotEmpty(t, e.get(t, "atoll-monitoring-dashboard").inputs)
 }
