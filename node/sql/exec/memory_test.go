@@ -2,6 +2,7 @@ package exec_test
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -75,6 +76,28 @@ func TestValuesAreCharged(t *testing.T) {
 		w.mem = exec.NewMemory("statement", "--query-memory", 8<<20, nil)
 		require.Contains(t, w.run(c.stmt, nil), c.want, c.stmt)
 		require.Zero(t, w.mem.Used(), c.stmt)
+	}
+	// The arguments fit and the results do not. A function must fail before it has allocated its result.
+	for _, c := range []struct {
+		query, small string
+		large        int
+	}{
+		{"select length(s" + strings.Repeat(" || s", 15) + ")", "160", 1_000_000},
+		{"select cardinality(string_to_array(s, 'x'))", "11", 2_000_000},
+		{"select cardinality(string_to_array(s, null))", "10", 2_000_000},
+		{"select length(regexp_replace(s, 'x', repeat('y', 200000), 'g'))", "2000000", 1000},
+		{"select (select count(*) from regexp_split_to_table(s, 'x'))", "11", 2_000_000},
+	} {
+		stmt := c.query + " from (select repeat('x', $1) s offset 0) q"
+		w.mem = exec.NewMemory("statement", "--query-memory", 8<<20, nil)
+		require.Contains(t, w.run(stmt, []string{"10"}), "\n"+c.small+"\n", stmt)
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		out := w.run(stmt, []string{fmt.Sprint(c.large)})
+		runtime.ReadMemStats(&after)
+		require.Contains(t, out, "ERROR 53200", stmt)
+		require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(32<<20), stmt) // with the garbage of growing buffers
+		require.Zero(t, w.mem.Used(), stmt)
 	}
 }
 
