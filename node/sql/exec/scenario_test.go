@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sort"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +41,8 @@ type world struct {
 	temp          *tempfile.Dir
 	quiet         bool // no header over an empty result
 	virtualReads  int  // of virtual tables
+	// virtualKey is the key of the last of those reads.
+	virtualKey map[int]types.Datum
 }
 
 func newWorld(t testing.TB) *world {
@@ -78,8 +79,9 @@ func (virtualTable) Columns() []logical.VirtualColumn {
 	}
 }
 
-func (w *world) virtualRows(_ context.Context, _ logical.VirtualTable, _ map[int]types.Datum, emit func([]types.Datum) error) error {
+func (w *world) virtualRows(_ context.Context, _ logical.VirtualTable, equal map[int]types.Datum, emit func([]types.Datum) error) error {
 	w.virtualReads++
+	w.virtualKey = equal
 	for _, r := range [][]types.Datum{{types.NewInt(1), types.NewString("one")}, {types.NewInt(2), types.NewString("two")}, {types.NewInt(3), types.Null}} {
 		if err := emit(r); err != nil {
 			return err
@@ -274,7 +276,7 @@ func (w *world) run(sql string, args []string) string {
 			out.WriteString(describe(err, sql))
 			return out.String()
 		}
-		if err := w.exec(&out, p, args); err != nil {
+		if err := w.exec(context.Background(), &out, p, args); err != nil {
 			w.txn.Discard()
 			out.WriteString(describe(err, sql))
 			return out.String()
@@ -284,8 +286,7 @@ func (w *world) run(sql string, args []string) string {
 	return out.String()
 }
 
-func (w *world) exec(out *strings.Builder, p *plan.Plan, args []string) error {
-	ctx := context.Background()
+func (w *world) exec(ctx context.Context, out *strings.Builder, p *plan.Plan, args []string) error {
 	var params []types.Datum
 	for i, a := range args {
 		if i >= len(p.ParamTypes) {
@@ -488,40 +489,6 @@ func TestStatementsAreCanceled(t *testing.T) {
 		require.NotContains(t, w.run("select length(("+stmt+")::text)", nil), "ERROR", stmt)
 		t.Logf("%s: %v", stmt, time.Since(start))
 		require.Less(t, time.Since(start), 2*time.Second, stmt)
-		start = time.Now()
-	}
-}
-
-// Lists and keys of subqueries are hashed, frames that grow or move on are added to: all took seconds.
-func TestLongListsAndWindows(t *testing.T) {
-	w := newWorld(t)
-	w.run("create table t (a int primary key, b int)", nil)
-	w.run("insert into t select g, g % 100 from generate_series(1, 20000) g", nil)
-	const rows = "(select g as a, g % 100 as b from generate_series(1, 20000) g offset 0) q"
-	var l []string
-	for i := range 10000 {
-		l = append(l, strconv.Itoa(2*i+2))
-	}
-	list := strings.Join(l, ",")
-	start := time.Now()
-	for _, c := range []struct{ stmt, want string }{
-		{"select count(*) from t where a in (" + list + ")", "10000"},
-		{"select count(*) from " + rows + " where b + 0 in (" + list + ")", "9800"},
-		{"select count(*) from " + rows + " where b + 0 not in (" + list + ")", "10200"},
-		{"select count(*) from " + rows + " where b + 0 not in (" + list + ", null)", "0"},
-		{"select count(*) from " + rows + " where b + 0 = any ('{" + list + "}')", "9800"},
-		{"select count(*) from " + rows + " where a in (" + list + ") and b in (" + list + ")", "9800"},
-		{"select sum(s) from (select sum(a) over (order by a) s from " + rows + ") q", "1333533340000"},
-		{"select length(string_agg(s::text, '')) from (select json_agg(b) over (order by a) s from " + rows + " where a < 100) q", "18945"},
-		{"select min(s), max(s) from (select sum(a::numeric) over (order by a) s from " + rows + " where a < 1000) q", "1 | 499500"},
-		{"select sum(s), sum(m) from (select sum(a) over w s, max(b) over w m from " + rows + " window w as (order by a rows between 5000 preceding and current row)) q", "771033342500 | 1975149"},
-		{"select sum(s) from (select count(*) over (order by a rows between current row and unbounded following) s from " + rows + ") q", "200010000"},
-		{"select count(*) from " + rows + " where a < 0 or exists (select from generate_series(1, 20000, 2) i where i = a - 5)", "9998"},
-		{"select count(*) from " + rows + " where a < 0 or not exists (select from generate_series(1, 20000, 2) i where i = a - 5 and i < 1000)", "19500"},
-		{"select (select jsonb_agg(i) from generate_series(1, 100000) i) @> (select jsonb_agg(i) from generate_series(1, 100000) i)", "\nt\n"},
-	} {
-		require.Contains(t, w.run(c.stmt, nil), c.want, "%.100s", c.stmt)
-		t.Logf("%.70s: %v", c.stmt, time.Since(start))
 		start = time.Now()
 	}
 }

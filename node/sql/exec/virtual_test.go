@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/sql/exec"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // What a correlated subquery reads of a virtual table is made twice at most, not once per row.
@@ -24,5 +25,22 @@ func TestVirtualTablesAreReadTwice(t *testing.T) {
 		require.Equal(t, fmt.Sprintf("string_agg:text\n%s\nSELECT 1\n", want), out, query)
 		require.LessOrEqual(t, w.virtualReads, 2, query)
 		require.Zero(t, w.mem.Used())
+	}
+}
+
+// A virtual table gets the values that its columns must equal, so that it can skip other rows.
+func TestVirtualTablesGetTheKey(t *testing.T) {
+	for where, want := range map[string]map[int]string{
+		"oid = 2":                    {0: "2"},
+		"relname = 'two'":            {1: "two"},
+		"oid = 2 or relname = 'one'": {},
+	} {
+		w := newWorld(t)
+		require.Contains(t, w.run("select relname from pg_virtual where "+where, nil), "two")
+		got := map[int]string{}
+		for i, v := range w.virtualKey {
+			got[i] = types.Text(virtualTable{}.Columns()[i].Type.OID, v, nil)
+		}
+		require.Equal(t, want, got, where)
 	}
 }
