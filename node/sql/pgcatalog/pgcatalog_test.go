@@ -179,6 +179,39 @@ func find(t *testing.T, ctx context.Context, q *catalog.VirtualQuery, schema, na
 	return out
 }
 
+// A lookup by key produces all rows with that key and skips the others.
+func TestLookupByKeySkipsRows(t *testing.T) {
+	withObjects(t, func(ctx context.Context, q *catalog.VirtualQuery) {
+		id, name := types.NewInt, types.NewString
+		for column, values := range map[string][]types.Datum{ // No row has the first value.
+			"pg_catalog.pg_class.oid":               {id(7), id(1259), id(20000), id(20001), id(20003)},
+			"pg_catalog.pg_class.relname":           {name("none"), name("pg_class"), name("T one"), name("by_name")},
+			"pg_catalog.pg_attribute.attrelid":      {id(7), id(1259), id(20000), id(20001), id(20003)},
+			"pg_catalog.pg_attrdef.adrelid":         {id(7), id(20000)},
+			"pg_catalog.pg_index.indrelid":          {id(7), id(20000)},
+			"pg_catalog.pg_index.indexrelid":        {id(7), id(20003)},
+			"pg_catalog.pg_constraint.conrelid":     {id(7), id(20000)},
+			"information_schema.tables.table_name":  {name("none"), name("pg_class"), name("T one")},
+			"information_schema.columns.table_name": {name("none"), name("pg_class"), name("T one")},
+		} {
+			parts := strings.Split(column, ".")
+			tb := all()[parts[0]][parts[1]]
+			pos := tb.pos[parts[2]]
+			for i, v := range values {
+				text := types.Text(tb.cols[pos].Type.OID, v, nil)
+				q.Equal = nil
+				want := find(t, ctx, q, parts[0], parts[1], parts[2], text)
+				require.Equal(t, i == 0, len(want) == 0, "%s = %s", column, text)
+				q.Equal = map[int]types.Datum{pos: v}
+				require.ElementsMatch(t, want, find(t, ctx, q, parts[0], parts[1], parts[2], text), "%s = %s", column, text)
+				rows := 0
+				require.NoError(t, tb.Rows(ctx, q, func([]types.Datum) error { rows++; return nil }))
+				require.Equal(t, len(want), rows, "rows produced for %s = %s", column, text)
+			}
+		}
+	})
+}
+
 func TestDefinitions(t *testing.T) {
 	withObjects(t, func(ctx context.Context, q *catalog.VirtualQuery) {
 		f := &Functions{Ctx: ctx, Query: q}

@@ -49,6 +49,9 @@ func infoTables(s *scan) error {
 	}
 	db := snap.databaseName()
 	emit := func(schema, name, kind string, insertable bool) error {
+		if s.skips("table_name", name) {
+			return nil
+		}
 		return s.row("table_catalog", db, "table_schema", schema, "table_name", name, "table_type", kind,
 			"is_insertable_into", insertable, "is_typed", false)
 	}
