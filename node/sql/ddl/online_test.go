@@ -244,3 +244,55 @@ func TestSpaceOfSmallTables(t *testing.T) {
 		})
 	}
 }
+
+// Each published version of a table costs a commit and a wait for all nodes, so their number decides how long
+// a migration takes. A change under the table's lock publishes two: the lock and the result.
+func TestVersionsPerSchemaChange(t *testing.T) {
+	for _, c := range []struct {
+		sql            string
+		rows, versions int
+	}{
+		{"create index on t (b)", 0, 2},
+		{"create index on t (b)", 100, 2},
+		{"create index on t (b)", 101, 4},
+		{"create index concurrently on t (b)", 0, 4},
+		{"create unique index on t (b)", 100, 2},
+		{"alter table t add unique (b)", 100, 2},
+		{"alter table t add column d int", 100, 2},
+		{"alter table t add column d int, add column e int not null default 7", 100, 2},
+		{"alter table t alter b set default 1", 100, 1},
+		{"alter table t alter b set not null", 100, 2},
+		{"alter table t rename b to d", 100, 1},
+		{"alter table t drop column b", 100, 2},
+	} {
+		t.Run(fmt.Sprintf("%s, %d rows", c.sql, c.rows), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx := t.Context()
+				db := catalogtest.New()
+				require.NoError(t, catalog.EnsureBootstrap(ctx, db))
+				m := catalog.NewManager(catalog.Config{DB: db, Node: 1})
+				m.Start()
+				defer m.Close()
+				s := newSession(db, m)
+				versionAfter := func(sql string) (version int) {
+					_, err := s.exec(ctx, sql)
+					require.NoError(t, err)
+					require.NoError(t, s.in(ctx, func(ctx context.Context) error {
+						table, err := s.col.ResolveTable(ctx, s.Path(), "", "t", 0)
+						if err == nil {
+							version = int(table.Version)
+						}
+						return err
+					}))
+					return version
+				}
+				setup := "create table t (a int primary key, b int)"
+				for i := range c.rows {
+					setup += fmt.Sprintf("; insert into t values (%d, %[1]d)", i)
+				}
+				before := versionAfter(setup)
+				require.Equal(t, c.versions, versionAfter(c.sql)-before)
+			})
+		})
+	}
+}
