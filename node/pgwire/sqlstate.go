@@ -88,7 +88,11 @@ func fromKV(err error) *pgerror.Error {
 	case errors.As(err, &unavailable) && unavailable.RangeID == 0 && unavailable.Waited == 0: // nobody was asked
 		return pgerror.Wrap(err, pgerrcode.CannotConnectNow, "%s", unavailable.Detail)
 	case errors.As(err, &unavailable):
-		return pgerror.Wrap(err, pgerrcode.CannotConnectNow, "range %d has no leaseholder that answers: waited %s", unavailable.RangeID, unavailable.Waited).
+		which := "a range"
+		if unavailable.RangeID != 0 {
+			which = fmt.Sprintf("range %d", unavailable.RangeID)
+		}
+		return pgerror.Wrap(err, pgerrcode.CannotConnectNow, "%s has no leaseholder that answers: waited %s", which, unavailable.Waited).
 			WithDetail("%s", unavailable.Detail).WithHint("A majority of the range's replicas must be up; see atoll.nodes and atoll.ranges.")
 	case errors.As(err, &tooOld), errors.As(err, &uncertain):
 		return pgerror.Wrap(err, pgerrcode.SerializationFailure, "could not serialize access due to concurrent update").
