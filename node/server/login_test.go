@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgproto3"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/cluster"
@@ -171,6 +173,28 @@ func TestLogins(t *testing.T) {
 			eventually(t, func() error { return c.conn.QueryRow(sqlContext(t), view).Scan(&text) })
 			require.Contains(t, text, "12345678", view) // 305419896 is 0x12345678
 			require.Equal(t, !c.hidden, strings.Contains(text, "12345679"), "%s: %s", view, text)
+		}
+	}
+}
+
+// The console sends clients on other machines to HTTPS before it asks for a password.
+func TestConsoleRedirectsPlainHTTP(t *testing.T) {
+	handler := newHTTP(&Server{certs: &certificates{}}, prometheus.NewRegistry(), false)
+	for client, remote := range map[string]bool{
+		"192.0.2.1:5000": true, "10.0.0.1:5000": true, "[2001:db8::1]:5000": true, "[::ffff:192.0.2.1]:5000": true,
+		"127.0.0.1:5000": false, "[::1]:5000": false, "[::ffff:127.0.0.1]:5000": false,
+	} {
+		for _, scheme := range []string{"http", "https"} {
+			w, r := httptest.NewRecorder(), httptest.NewRequest(http.MethodGet, scheme+"://node:8080/", nil)
+			r.RemoteAddr = client
+			handler.ServeHTTP(w, r)
+			if remote && scheme == "http" {
+				require.Equal(t, http.StatusTemporaryRedirect, w.Code, client)
+				require.Equal(t, "https://node:8080/", w.Header().Get("Location"), client)
+				require.Empty(t, w.Header().Get("WWW-Authenticate"), client)
+			} else { // It gets as far as the password check, for which this node has no SQL layer.
+				require.Contains(t, w.Body.String(), "can't check passwords yet", "%s from %s", scheme, client)
+			}
 		}
 	}
 }

@@ -77,3 +77,48 @@ func TestMoreWritesThanMemory(t *testing.T) {
 	_, err = c.Exec(sqlContext(t), twice+" on conflict (a) do update set c = 1")
 	requireCode(t, "21000", err)
 }
+
+// A transaction may lock 100,000 rows of a range. A DELETE has no such limit, because intents replace its locks.
+func TestDeleteMoreRowsThanLocks(t *testing.T) {
+	if testing.Short() {
+		t.Skip("too slow with the race detector; CI runs it without")
+	}
+	const rows, batch = 110_000, 10_000
+	for _, level := range []string{"read committed", "serializable"} { // The first locks by key, the second as it scans.
+		t.Run(level, func(t *testing.T) {
+			c := connect(t, startNodes(t, 1)[0])
+			mustExec(t, c, "set default_transaction_isolation = '"+level+"'")
+			mustExec(t, c, "create table t (a int primary key)")
+			for from := 0; from < rows; from += batch {
+				mustExec(t, c, fmt.Sprintf("insert into t select generate_series(%d, %d)", from, from+batch-1))
+			}
+			_, err := c.Exec(sqlContext(t), "select from t for update")
+			requireCode(t, "54000", err) // so one range has more rows than the limit
+			tag, err := c.Exec(sqlContext(t), "delete from t")
+			require.NoError(t, err)
+			require.EqualValues(t, rows, tag.RowsAffected())
+			var left int
+			require.NoError(t, c.QueryRow(sqlContext(t), "select count(*) from t").Scan(&left))
+			require.Zero(t, left)
+		})
+	}
+}
+
+// A row holds up to 960 KiB, as docs/sql.md says.
+func TestRowSizeLimit(t *testing.T) {
+	c := connect(t, startNodes(t, 1)[0])
+	mustExec(t, c, "create table t (a int primary key, p text, q text)")
+	mustExec(t, c, "insert into t values (1, repeat('x', 959 * 1024))")
+	for _, stmt := range []string{
+		"insert into t values (2, repeat('x', 960 * 1024 + 1))",
+		"update t set q = repeat('x', 1025)",
+		"insert into t values (1) on conflict (a) do update set q = repeat('x', 1025)",
+	} {
+		_, err := c.Exec(sqlContext(t), stmt)
+		requireCode(t, "54000", err)
+		require.ErrorContains(t, err, "row is too large", stmt)
+	}
+	var size int
+	require.NoError(t, c.QueryRow(sqlContext(t), "select sum(length(concat(p, q))) from t").Scan(&size))
+	require.Equal(t, 959<<10, size)
+}
