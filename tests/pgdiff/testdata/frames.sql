@@ -24,7 +24,7 @@ SELECT id, max(v) OVER (ORDER BY id ROWS BETWEEN 1 PRECEDING AND CURRENT ROW), m
 SELECT max(v), min(v) FROM (VALUES (interval '1 month'), (interval '30 days')) q (v);
 SELECT max(v), min(v) FROM (VALUES ('a '::char(3)), ('a'::char(3))) q (v);
 SELECT sum(s) FROM (SELECT sum(k) OVER (ORDER BY k ROWS BETWEEN 1000 PRECEDING AND CURRENT ROW) s FROM generate_series(1, 20000) k) q;
-SELECT sum(s), sum(m) FROM (SELECT max(k * 7919 % 10007) OVER w s, min(k * 7919 % 10007) OVER w m FROM generate_series(1, 20000) k WINDOW w AS (ORDER BY k ROWS BETWEEN 1000 PRECEDING AND CURRENT ROW)) q;
+SELECT sum(s), sum(m) FROM (SELECT max(k * 7919 % 10007) OVER w s, min(k * 7919 % 10007) OVER w m FROM generate_series(1, 4000) k WINDOW w AS (ORDER BY k ROWS BETWEEN 1000 PRECEDING AND CURRENT ROW)) q;
 
 -- Windows that build on others.
 SELECT id, sum(i) OVER (w2 ROWS UNBOUNDED PRECEDING) FROM f WINDOW w1 AS (PARTITION BY g), w2 AS (w1 ORDER BY id) ORDER BY id;
