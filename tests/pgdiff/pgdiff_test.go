@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/tests/e2e"
 )
 
@@ -251,6 +252,9 @@ func (p *pair) check(t *testing.T, file string, c statement) {
 		got, want, diff := p.run(t, mode, Compare{Ordered: c.ordered()}, c.sql)
 		where := fmt.Sprintf("%s:%d (%s)", file, c.line, mode)
 		switch {
+		case want.Err != nil && hidesColumns(c.sql):
+			t.Errorf("%s: the error hides the other columns; give the failing one its own SELECT\n  %s\n  PostgreSQL: %s", where, c.sql, want)
+			return
 		case c.differs == "" && diff != "":
 			t.Errorf("%s: %s\n  %s\n  Atoll: %s\n  PostgreSQL: %s", where, diff, c.sql, got, want)
 			return
@@ -259,4 +263,20 @@ func (p *pair) check(t *testing.T, file string, c statement) {
 			return
 		}
 	}
+}
+
+// hidesColumns reports whether a statement selects several expressions. If one of them fails, the others are
+// not compared. Plain column references do not count.
+func hidesColumns(sql string) bool {
+	sts, err := parser.Parse(sql)
+	if err != nil || len(sts) != 1 {
+		return false
+	}
+	n := 0
+	for _, target := range sts[0].Node.GetSelectStmt().GetTargetList() {
+		if target.GetResTarget().GetVal().GetColumnRef() == nil {
+			n++
+		}
+	}
+	return n > 1
 }

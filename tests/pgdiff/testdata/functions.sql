@@ -113,8 +113,10 @@ SELECT regexp_match('abcabc', '(a.*?c)(.*)'), regexp_match('abcabc', '(a.*c)(.*?
 -- Numerics at extreme scales.
 SELECT round(1e-16383::numeric, 16383) = 1e-16383, round(5e-1::numeric, 0), round(5e-1000::numeric, 999), trunc(9e-1000::numeric, 999), round(1e131071::numeric, -131071) = 1e131071;
 SELECT 1::numeric / 1e1000 > 0, 1e-1000::numeric * 1e-1000 = 0, 1e-500 / 3 > 0, exp(-5000::numeric), (0.5::numeric) ^ 5000 > 0, sqrt(1e-1000::numeric) = 1e-500;
-SELECT 1e-16000::numeric * 1e-1000::numeric, 1.5e-16383::numeric, 0.1::numeric ^ 17000, div(1e300, 7e299), 1e300 % 7;
-SELECT round(-2.5), round(0.5), round(1.5), round(999999.5), round(1234567.891, -3), round(5e10, -11), round(4e10, -11), 9.999::numeric(4,2), 99.995::numeric(4,2);
+SELECT 1e-16000::numeric * 1e-1000::numeric, 0.1::numeric ^ 17000, div(1e300, 7e299), 1e300 % 7;
+SELECT 1.5e-16383::numeric;
+SELECT round(-2.5), round(0.5), round(1.5), round(999999.5), round(1234567.891, -3), round(5e10, -11), round(4e10, -11), 9.999::numeric(4,2);
+SELECT 99.995::numeric(4,2);
 -- New columns with a default that differs by row.
 CREATE TABLE fa (a int);
 INSERT INTO fa VALUES (10), (20), (30);
@@ -147,7 +149,8 @@ SELECT degrees(1::float8), radians(123456.789::float8);
 SELECT array_length((ARRAY['a', NULL, 'bc']::char(3)[]), 1), ARRAY['a', NULL, 'bc']::char(3)[], '{a,bcde}'::char(2)[], bpchar('abc', 6, true)::text;
 SELECT log(1e131071), ln(1e131071), log(2, 1e120000), ln(7.5e131070), log(1e100001), 1e110000 ^ 0.0001, 1e-16383 ^ 0.001, ln(1e-16383);
 SELECT sqrt(1e131071) > 1, length((1e131071)::text), exp(1e-16000), (1e131071 / 3) > 1, 1e131071 % 7, div(1e131071, 1e131070), factorial(20);
-SELECT array_fill(1, ARRAY[1, 1, 1, 1, 1, 1]), array_fill(1, ARRAY[1, 1, 1, 1, 1, 1, 1]);
+SELECT array_fill(1, ARRAY[1, 1, 1, 1, 1, 1]);
+SELECT array_fill(1, ARRAY[1, 1, 1, 1, 1, 1, 1]);
 SELECT ARRAY[array_fill(1, ARRAY[1, 1, 1, 1, 1, 1])];
 SELECT array_agg(array_fill(1, ARRAY[1, 1, 1, 1, 1, 1]));
 
