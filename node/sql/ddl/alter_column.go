@@ -258,6 +258,12 @@ func (a *alteration) identity(ctx context.Context, cmd *ast.AlterTableCmd) error
 
 // alterOther runs ALTER TABLE's forms that sequences and indexes accept.
 func (x *Executor) alterOther(ctx context.Context, rel *catalog.Relation, s *ast.AlterTableStmt) error {
+	if err := x.ownsRelation(ctx, rel); err != nil {
+		return err
+	}
+	if err := checkRelationKind(rel, s.Objtype); err != nil {
+		return err
+	}
 	for _, n := range s.Cmds {
 		cmd := n.GetAlterTableCmd()
 		switch cmd.Subtype {

@@ -46,6 +46,8 @@ func (s *session) Catalog() *catalog.Collection { return s.col }
 func (s *session) Path() catalog.Path {
 	return catalog.Path{Database: 5, DatabaseName: "postgres", Search: []string{"$user", "public"}, User: "postgres"}
 }
+func (s *session) SessionUser() catalog.ID { return catalog.SuperuserID }
+
 func (s *session) User() *catalog.Role { return s.user }
 func (s *session) InBlock() bool       { return s.block }
 func (s *session) Notice(severity, code, message string) {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/jackc/pgerrcode"
 )
@@ -25,7 +26,7 @@ func (x *Executor) mayActFor(ctx context.Context, r *catalog.Role) error {
 // mayOwn checks that r could have made the object, so that giving it away gets round no right. A schema is
 // the exception, as in PostgreSQL: there the current role must have the right.
 func (x *Executor) mayOwn(ctx context.Context, r *catalog.Role, d catalog.Descriptor) error {
-	cat, u := x.Session.Catalog(), x.Session.User()
+	u := x.Session.User()
 	if u.Superuser {
 		return nil
 	}
@@ -36,17 +37,68 @@ func (x *Executor) mayOwn(ctx context.Context, r *catalog.Role, d catalog.Descri
 		}
 		return nil
 	case catalog.KindSchema:
+		return x.mayCreate(ctx, u, d)
+	}
+	return x.mayCreate(ctx, r, d)
+}
+
+// mayCreate checks that r has CREATE on the database of a schema, or on the schema of a relation.
+func (x *Executor) mayCreate(ctx context.Context, r *catalog.Role, d catalog.Descriptor) error {
+	cat := x.Session.Catalog()
+	if d.Kind() == catalog.KindSchema {
 		db, err := cat.Database(ctx, d.Head().Database)
 		if err != nil || db == nil {
 			return err
 		}
-		return cat.CheckPrivilege(ctx, u.ID, db, catalog.PrivCreate)
+		return cat.CheckPrivilege(ctx, r.ID, db, catalog.PrivCreate)
 	}
 	s, err := cat.Schema(ctx, d.Head().Schema)
 	if err != nil || s == nil {
 		return err
 	}
 	return cat.CheckPrivilege(ctx, r.ID, s, catalog.PrivCreate)
+}
+
+// descriptorOf returns the descriptor that holds a relation's owner and schema. For an index that is its table.
+func descriptorOf(rel *catalog.Relation) catalog.Descriptor {
+	switch {
+	case rel.Sequence != nil:
+		return rel.Sequence
+	case rel.View != nil:
+		return rel.View
+	}
+	return rel.Table
+}
+
+// ownsRelation checks that the current role owns a relation. REQUIRES: it is not a system catalog.
+func (x *Executor) ownsRelation(ctx context.Context, rel *catalog.Relation) error {
+	return x.Session.Catalog().CheckOwner(ctx, x.Session.User().ID, descriptorOf(rel))
+}
+
+// mayRename checks that the current role owns a relation and could create it under the new name.
+func (x *Executor) mayRename(ctx context.Context, rel *catalog.Relation, kind ast.ObjectType) error {
+	if err := x.ownsRelation(ctx, rel); err != nil {
+		return err
+	}
+	if err := x.mayCreate(ctx, x.Session.User(), descriptorOf(rel)); err != nil {
+		return err
+	}
+	return checkRelationKind(rel, kind)
+}
+
+// checkRelationKind refuses ALTER SEQUENCE and ALTER VIEW on other relations. ALTER TABLE accepts any.
+func checkRelationKind(rel *catalog.Relation, kind ast.ObjectType) error {
+	name := descriptorOf(rel).Head().Name
+	if rel.Index != nil {
+		name = rel.Index.Name
+	}
+	switch {
+	case kind == ast.ObjectType_OBJECT_SEQUENCE && rel.Sequence == nil:
+		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", name)
+	case kind == ast.ObjectType_OBJECT_VIEW && rel.View == nil:
+		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a view", name)
+	}
+	return nil
 }
 
 // giveTo returns the change of an object that makes r its owner.

@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -78,6 +79,9 @@ func (x *Executor) relationOf(ctx context.Context, r *ast.RangeVar, missingOK bo
 func (x *Executor) renameRelation(ctx context.Context, s *ast.RenameStmt, to string) error {
 	rel, err := x.relationOf(ctx, s.Relation, s.MissingOk)
 	if err != nil || rel == nil {
+		return err
+	}
+	if err := x.mayRename(ctx, rel, s.RenameType); err != nil {
 		return err
 	}
 	if rel.Index != nil {
@@ -214,6 +218,9 @@ func (x *Executor) renameConstraint(ctx context.Context, s *ast.RenameStmt, to s
 	if rel.Table == nil || rel.Index != nil {
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a table", s.Relation.Relname)
 	}
+	if err := x.ownsRelation(ctx, rel); err != nil {
+		return err
+	}
 	c := rel.Table.ConstraintByName(s.Subname)
 	if c == nil {
 		return pgerror.New(pgerrcode.UndefinedObject, "constraint %q for table %q does not exist", s.Subname, rel.Table.Name)
@@ -261,6 +268,16 @@ func (x *Executor) renameSchema(ctx context.Context, from, to string) error {
 	if catalog.IsVirtualSchema(to) {
 		return duplicate(pgerrcode.DuplicateSchema, "schema", to)
 	}
+	if err := x.Session.Catalog().CheckOwner(ctx, x.Session.User().ID, s); err != nil {
+		return err
+	}
+	// A new name can put the schema on the search path of other roles.
+	if err := x.mayCreate(ctx, x.Session.User(), s); err != nil {
+		return err
+	}
+	if err := checkSchemaName(to); err != nil {
+		return err
+	}
 	return x.renameTo(ctx, s, to, pgerrcode.DuplicateSchema, "schema")
 }
 
@@ -272,8 +289,23 @@ func (x *Executor) renameDatabase(ctx context.Context, from, to string) error {
 	if d == nil {
 		return pgerror.New(pgerrcode.InvalidCatalogName, "database %q does not exist", from)
 	}
-	if from == x.Session.Path().DatabaseName {
+	cat, u := x.Session.Catalog(), x.Session.User()
+	if err := cat.CheckOwner(ctx, u.ID, d); err != nil {
+		return err
+	}
+	if !u.Superuser && !u.CreateDB {
+		return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied to rename database")
+	}
+	switch taken, err := cat.ResolveDatabase(ctx, to); {
+	case err != nil:
+		return err
+	case taken != nil:
+		return duplicate(pgerrcode.DuplicateDatabase, "database", to)
+	case d.ID == x.Session.Path().Database:
 		return pgerror.New(pgerrcode.FeatureNotSupported, "current database cannot be renamed")
+	}
+	if err := x.lockUnusedDatabase(ctx, d, false); err != nil {
+		return err
 	}
 	return x.renameTo(ctx, d, to, pgerrcode.DuplicateDatabase, "database")
 }
@@ -281,6 +313,15 @@ func (x *Executor) renameDatabase(ctx context.Context, from, to string) error {
 func (x *Executor) renameRole(ctx context.Context, from, to string) error {
 	r, err := x.roleByName(ctx, from)
 	if err != nil {
+		return err
+	}
+	switch r.ID {
+	case x.Session.SessionUser():
+		return pgerror.New(pgerrcode.FeatureNotSupported, "session user cannot be renamed")
+	case x.Session.User().ID:
+		return pgerror.New(pgerrcode.FeatureNotSupported, "current user cannot be renamed")
+	}
+	if err := cmp.Or(checkRoleName(from), checkRoleName(to)); err != nil {
 		return err
 	}
 	if err := x.mayManageRoles(r, "rename superusers"); err != nil {
@@ -311,6 +352,12 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 	if err != nil || rel == nil {
 		return err
 	}
+	if err := x.ownsRelation(ctx, rel); err != nil {
+		return err
+	}
+	if err := checkRelationKind(rel, s.ObjectType); err != nil {
+		return err
+	}
 	id, _, err := x.creationSchema(ctx, s.Newschema)
 	if err != nil {
 		return err
@@ -320,6 +367,9 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 		if rel.Sequence.OwnerTable != 0 {
 			return pgerror.New(pgerrcode.FeatureNotSupported, "cannot move an owned sequence into another schema").
 				WithDetail("Sequence %q is linked to a table.", rel.Sequence.Name)
+		}
+		if rel.Sequence.Schema == id {
+			return nil
 		}
 		return x.moveTo(ctx, rel.Sequence, id)
 	case rel.Table == nil || rel.Index != nil:

@@ -55,9 +55,8 @@ func (x *Executor) createSchema(ctx context.Context, s *ast.CreateSchemaStmt) er
 	if err := x.mayActFor(ctx, owner); err != nil {
 		return err
 	}
-	if strings.HasPrefix(name, "pg_") {
-		return pgerror.New(pgerrcode.ReservedName, "unacceptable schema name %q", name).
-			WithDetail("The prefix \"pg_\" is reserved for system schemas.")
+	if err := checkSchemaName(name); err != nil {
+		return err
 	}
 	if len(s.SchemaElts) > 0 {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "CREATE SCHEMA with elements is not supported yet").
@@ -81,6 +80,14 @@ func (x *Executor) createSchema(ctx context.Context, s *ast.CreateSchemaStmt) er
 			return nil
 		}
 		return duplicate(pgerrcode.DuplicateSchema, "schema", name)
+	}
+	return nil
+}
+
+func checkSchemaName(name string) error {
+	if strings.HasPrefix(name, "pg_") {
+		return pgerror.New(pgerrcode.ReservedName, "unacceptable schema name %q", name).
+			WithDetail("The prefix \"pg_\" is reserved for system schemas.")
 	}
 	return nil
 }
@@ -175,6 +182,21 @@ func (x *Executor) templateEmpty(ctx context.Context, src *catalog.Database) err
 	return nil
 }
 
+// lockUnusedDatabase waits for a database's clients to leave and keeps new ones out. force disconnects them.
+func (x *Executor) lockUnusedDatabase(ctx context.Context, d *catalog.Database, force bool) error {
+	if x.Clients == nil {
+		return nil
+	}
+	if err := x.Clients.Leave(ctx, d, force); err != nil {
+		return err
+	}
+	// New clients wait from here on. Some may have connected since the first check.
+	if err := x.Session.Catalog().Lock(ctx, d.ID); err != nil {
+		return err
+	}
+	return x.Clients.Leave(ctx, d, force)
+}
+
 func (x *Executor) dropDatabase(ctx context.Context, s *ast.DropdbStmt) error {
 	cat := x.Session.Catalog()
 	d, err := cat.ResolveDatabase(ctx, s.Dbname)
@@ -197,18 +219,9 @@ func (x *Executor) dropDatabase(ctx context.Context, s *ast.DropdbStmt) error {
 	if d.ID == x.Session.Path().Database {
 		return pgerror.New(pgerrcode.ObjectInUse, "cannot drop the currently open database")
 	}
-	if x.Clients != nil {
-		force := slices.ContainsFunc(s.Options, func(o *ast.Node) bool { return o.GetDefElem().GetDefname() == "force" })
-		if err := x.Clients.Leave(ctx, d, force); err != nil {
-			return err
-		}
-		// Who connects from now on waits, and finds no database.
-		if err := cat.Lock(ctx, d.ID); err != nil {
-			return err
-		}
-		if err := x.Clients.Leave(ctx, d, force); err != nil {
-			return err
-		}
+	force := slices.ContainsFunc(s.Options, func(o *ast.Node) bool { return o.GetDefElem().GetDefname() == "force" })
+	if err := x.lockUnusedDatabase(ctx, d, force); err != nil {
+		return err
 	}
 	if _, err := cat.Mutable(ctx, d.ID); err != nil { // nothing comes into it any more
 		return err
@@ -271,6 +284,9 @@ func (x *Executor) alterDatabase(ctx context.Context, s *ast.AlterDatabaseStmt) 
 				d.ConnLimit = int32(n)
 			case "allow_connections":
 				d.AllowConn = boolArg(e, true)
+				if !d.AllowConn && d.ID == x.Session.Path().Database {
+					return pgerror.New(pgerrcode.InvalidParameterValue, "cannot disallow connections for current database")
+				}
 			case "is_template":
 				d.IsTemplate = boolArg(e, true)
 			case "tablespace":

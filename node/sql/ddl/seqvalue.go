@@ -172,7 +172,7 @@ func (q *Sequences) LastVal(ctx context.Context) (int64, error) {
 		}
 		return 0, err
 	}
-	return q.current[q.last], nil
+	return q.CurrVal(ctx, types.OID(q.last))
 }
 
 // SetVal sets the value; called says whether the next NextVal returns the one after it.

@@ -199,6 +199,9 @@ func (b *tableBuilder) like(ctx context.Context, l *ast.TableLikeClause) error {
 	if err != nil {
 		return err
 	}
+	if err := x.Session.Catalog().CheckPrivilege(ctx, x.Session.User().ID, src, catalog.PrivSelect); err != nil {
+		return err
+	}
 	const (
 		optDefaults = 1 << 3 // CREATE_TABLE_LIKE_DEFAULTS in parsenodes.h
 		optIdentity = 1 << 5

@@ -214,13 +214,9 @@ func pgSequences(s *scan) error {
 		return err
 	}
 	for _, q := range snap.sequences {
-		last, called, err := catalog.SequenceValue(s.ctx, s.q.Catalog.Query(), q)
+		lastValue, err := s.lastValue(q)
 		if err != nil {
 			return err
-		}
-		var lastValue any
-		if called {
-			lastValue = last
 		}
 		if err := s.row("schemaname", snap.schemaName(q.Schema), "sequencename", q.Name, "sequenceowner", snap.roleName(q.Owner),
 			"data_type", q.Type, "start_value", q.Start, "min_value", q.Min, "max_value", q.Max, "increment_by", q.Increment,
@@ -229,6 +225,24 @@ func pgSequences(s *scan) error {
 		}
 	}
 	return nil
+}
+
+// lastValue returns a sequence's last value, or nil if it has none or the user may not read it.
+func (s *scan) lastValue(q *catalog.Sequence) (any, error) {
+	ok, err := s.superuser()
+	for _, p := range []catalog.Privilege{catalog.PrivSelect, catalog.PrivUsage} {
+		if err == nil && !ok {
+			ok, err = s.rights().HasCurrent(s.ctx, s.q.User, q.ID, p)
+		}
+	}
+	if err != nil || !ok {
+		return nil, err
+	}
+	last, called, err := catalog.SequenceValue(s.ctx, s.q.Catalog.Query(), q)
+	if err != nil || !called {
+		return nil, err
+	}
+	return last, nil
 }
 
 func pgViews(s *scan) error {

@@ -72,6 +72,7 @@ type definer struct {
 
 func (d definer) Catalog() *catalog.Collection { return d.s.catalogView() }
 func (d definer) Path() catalog.Path           { return d.s.catalogPath() }
+func (d definer) SessionUser() catalog.ID      { return d.s.loginID }
 func (d definer) User() *catalog.Role          { return d.s.role }
 
 // InBlock implements ddl.Session. A statement that is all of its implicit block may commit by itself.
