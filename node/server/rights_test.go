@@ -155,7 +155,7 @@ func TestStartupRole(t *testing.T) {
 		{"options", "-c role=postgres", "42501"},
 		{"options", "-cRole=postgres", "42501"},
 		{"options", "--role=postgres", "42501"},
-		{"role", "nobody", "42704"},
+		{"role", "nobody", "22023"},
 		{"session_authorization", "postgres", "55P02"},
 		{"options", "-c session_authorization=postgres", "55P02"},
 		{"is_superuser", "on", "55P02"},
@@ -173,8 +173,8 @@ func TestStartupRole(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = r.Close(context.Background()) })
 	for _, step := range []struct{ sql, user string }{
-		{"select 1", "gr"}, {"set role none", "r"}, {"reset role", "gr"}, {"reset all", "gr"}, {"discard all", "r"}, {"reset role", "gr"},
-		{"reset session authorization", "r"},
+		{"select 1", "gr"}, {"set role none", "r"}, {"reset role", "gr"}, {"reset all", "gr"}, {"set role none", "r"}, {"discard all", "gr"},
+		{"set session authorization r", "r"}, {"reset session authorization", "gr"},
 	} {
 		_, err := r.Exec(sqlContext(t), step.sql, pgx.QueryExecModeSimpleProtocol)
 		require.NoError(t, err, step.sql)

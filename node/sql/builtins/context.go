@@ -69,8 +69,8 @@ type Session interface {
 	SearchPath(implicit bool) []string
 	// Setting returns a setting as SHOW prints it; ok is false for an unknown one.
 	Setting(name string) (value string, ok bool)
-	// SetSetting is SET (or SET LOCAL) and returns the new value.
-	SetSetting(name, value string, local bool) (string, error)
+	// SetSetting is SET (or SET LOCAL) and returns the new value. A NULL value resets the setting.
+	SetSetting(name string, value types.Datum, local bool) (string, error)
 	// TxnID is a 64-bit number of the current transaction, for txid_current.
 	TxnID() int64
 	// ExportSnapshot is pg_export_snapshot.

@@ -92,11 +92,7 @@ func sessionFuncs(r *registry) {
 		if a[0].IsNull() {
 			return types.Null, pgerror.New(pgerrcode.NullValueNotAllowedDataException, "SET requires parameter name")
 		}
-		value := ""
-		if !a[1].IsNull() {
-			value = a[1].Str()
-		}
-		v, err := s.SetSetting(a[0].Str(), value, !a[2].IsNull() && a[2].Bool())
+		v, err := s.SetSetting(a[0].Str(), a[1], !a[2].IsNull() && a[2].Bool())
 		return types.NewString(v), err
 	}), "set_config_by_name")
 	r.fn(withSession(func(_ *EvalContext, s Session, _ []types.Datum) (types.Datum, error) {

@@ -62,3 +62,27 @@ func databaseInUse(name string, sessions int) error {
 	}
 	return err.WithDetail("There are %d other sessions using the database.", sessions)
 }
+
+// checkConnectionLimits enforces CONNECTION LIMIT over the nodes that answer.
+// REQUIRES: the new session is listed, so that two clients can't both take the last slot.
+func (e *Engine) checkConnectionLimits(ctx context.Context, role *catalog.Role, db *catalog.Database) error {
+	if role.Superuser || role.ConnLimit < 0 && db.ConnLimit < 0 {
+		return nil
+	}
+	var ofRole, inDatabase int32
+	for _, s := range e.allSessions(ctx) {
+		if s.UserID == role.ID {
+			ofRole++
+		}
+		if s.DatabaseID == db.ID {
+			inDatabase++
+		}
+	}
+	switch {
+	case role.ConnLimit >= 0 && ofRole > role.ConnLimit:
+		return fatalError(pgerrcode.TooManyConnections, "too many connections for role %q", role.Name)
+	case db.ConnLimit >= 0 && inDatabase > db.ConnLimit:
+		return fatalError(pgerrcode.TooManyConnections, "too many connections for database %q", db.Name)
+	}
+	return nil
+}

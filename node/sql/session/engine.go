@@ -132,7 +132,7 @@ func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Se
 	}
 	cctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	superuser, err := s.identify(cctx)
+	db, err := s.identify(cctx)
 	s.rests()
 	if err == nil {
 		// While its transaction uses the database, nobody can drop that. From then on the list tells of the session.
@@ -142,7 +142,7 @@ func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Se
 	}
 	s.rollback() // identify only read
 	if err == nil {
-		err = s.startUp(cctx, p, superuser)
+		err = s.startUp(cctx, p, db)
 	}
 	if err != nil {
 		e.forget(s)
@@ -152,12 +152,14 @@ func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Se
 }
 
 // startUp gives the session what its client asked for. REQUIRES: identify has succeeded.
-func (s *Session) startUp(ctx context.Context, p client.ConnectParams, superuser bool) error {
-	if p.Reserved && !superuser {
+func (s *Session) startUp(ctx context.Context, p client.ConnectParams, db *catalog.Database) error {
+	if p.Reserved && !s.loginSuper {
 		return fatalError(pgerrcode.TooManyConnections, "remaining connection slots are reserved for non-replication superuser connections")
 	}
+	if err := s.eng.checkConnectionLimits(ctx, s.role, db); err != nil {
+		return err
+	}
 	s.vars.defaults["session_authorization"] = p.User
-	s.vars.defaults["is_superuser"] = map[bool]string{true: "on", false: "off"}[superuser]
 	if err := s.startupSettings(p.Settings); err != nil {
 		return err
 	}
@@ -175,33 +177,34 @@ func (s *Session) startUp(ctx context.Context, p client.ConnectParams, superuser
 }
 
 // identify looks the database and the role up.
-func (s *Session) identify(ctx context.Context) (superuser bool, err error) {
+func (s *Session) identify(ctx context.Context) (*catalog.Database, error) {
 	view := s.catalogView()
 	role, err := view.ResolveRole(ctx, s.user)
 	if err != nil || role == nil {
-		return false, firstError(err, fatalError(pgerrcode.InvalidAuthorizationSpecification, "role %q does not exist", s.user))
+		return nil, firstError(err, fatalError(pgerrcode.InvalidAuthorizationSpecification, "role %q does not exist", s.user))
 	}
 	if !role.Login {
-		return false, fatalError(pgerrcode.InvalidAuthorizationSpecification, "role %q is not permitted to log in", s.user)
+		return nil, fatalError(pgerrcode.InvalidAuthorizationSpecification, "role %q is not permitted to log in", s.user)
 	}
 	db, err := view.ResolveDatabase(ctx, s.database)
 	if err != nil || db == nil {
-		return false, firstError(err, fatalError(pgerrcode.InvalidCatalogName, "database %q does not exist", s.database))
+		return nil, firstError(err, fatalError(pgerrcode.InvalidCatalogName, "database %q does not exist", s.database))
 	}
 	if !db.AllowConn {
-		return false, fatalError(pgerrcode.ObjectNotInPrerequisiteState, "database %q is not currently accepting connections", s.database)
+		return nil, fatalError(pgerrcode.ObjectNotInPrerequisiteState, "database %q is not currently accepting connections", s.database)
 	}
 	if ok, err := view.HasPrivilege(ctx, role.ID, db, catalog.PrivConnect, false); err != nil || !ok {
-		return false, firstError(err, fatalError(pgerrcode.InsufficientPrivilege, "permission denied for database %q", s.database).
+		return nil, firstError(err, fatalError(pgerrcode.InsufficientPrivilege, "permission denied for database %q", s.database).
 			WithDetail("User does not have CONNECT privilege."))
 	}
 	s.databaseID, s.loginID, s.roleID, s.role = db.ID, role.ID, role.ID, role
+	s.loginSuper = role.Superuser
 	cluster, err := view.ClusterSettings(ctx)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	s.storedSettings(cluster, db.Settings, role.Settings)
-	return role.Superuser, nil
+	return db, s.defaultRole(ctx, role.Settings, db.Settings)
 }
 
 func firstError(err error, otherwise *pgerror.Error) error {

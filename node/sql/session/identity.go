@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/exec/rowio"
 	"github.com/atolldb/atoll/node/sql/parser"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // functions shows the session to SQL functions. It implements builtins.Session.
@@ -48,8 +49,14 @@ func (f functions) SearchPath(implicit bool) []string {
 func (f functions) Setting(name string) (string, bool) { return f.s.showValue(name) }
 
 // SetSetting implements builtins.Session.
-func (f functions) SetSetting(name, value string, local bool) (string, error) {
-	if err := f.s.set(strings.ToLower(name), value, local); err != nil {
+func (f functions) SetSetting(name string, value types.Datum, local bool) (string, error) {
+	var err error
+	if value.IsNull() {
+		err = f.s.reset(name, local)
+	} else {
+		err = f.s.set(strings.ToLower(name), value.Str(), local)
+	}
+	if err != nil {
 		return "", err
 	}
 	v, _ := f.s.showValue(name)

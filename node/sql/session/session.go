@@ -30,6 +30,7 @@ type Session struct {
 	database    string
 	databaseID  catalog.ID
 	loginID     catalog.ID    // of sessionUser
+	loginSuper  bool          // the session user was a superuser at login
 	roleID      catalog.ID    // the current role: SET ROLE may change it
 	role        *catalog.Role // as the newest transaction saw it
 	pid         uint32

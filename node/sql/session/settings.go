@@ -427,7 +427,7 @@ func parseDateStyle(value string) (string, error) {
 // display prints a stored value: with the largest unit that fits.
 func display(key, stored string) string {
 	if key == "role" {
-		_, name := currentRole(stored)
+		_, name, _ := currentRole(stored)
 		return name
 	}
 	d, ok := settingIndex[key]

@@ -75,15 +75,13 @@ func (s *Session) variableSet(ctx context.Context, whole *parser.Statement, st *
 		if st.Kind == ast.VariableSetKind_VAR_SET_DEFAULT {
 			tag = "SET"
 		}
-		if strings.EqualFold(st.Name, "session_authorization") {
-			return tag, s.setRole(ctx, st.Name, "default", st.IsLocal)
+		return tag, s.reset(st.Name, st.IsLocal)
+	case ast.VariableSetKind_VAR_SET_CURRENT:
+		value, ok := s.showValue(st.Name)
+		if !ok {
+			return "", unknownSetting(st.Name)
 		}
-		if _, err := normalize(st.Name, s.defaultOf(st.Name)); err != nil {
-			return "", err
-		}
-		s.vars.assign(strings.ToLower(st.Name), nil, st.IsLocal)
-		s.applySettings()
-		return tag, nil
+		return "SET", s.set(strings.ToLower(st.Name), value, st.IsLocal)
 	}
 	if isIdentity(st.Name) && len(st.Args) == 1 {
 		return "SET", s.setRole(ctx, st.Name, constText(st.Args[0]), st.IsLocal)
@@ -108,6 +106,25 @@ func (s *Session) variableSet(ctx context.Context, whole *parser.Statement, st *
 	return "SET", s.set(name, value, st.IsLocal)
 }
 
+// reset gives a parameter the value that the session began with.
+func (s *Session) reset(name string, local bool) error {
+	if isIdentity(name) {
+		name = "role" // the session user never changes
+	}
+	if _, err := normalize(name, s.defaultOf(name)); err != nil {
+		return err
+	}
+	name = strings.ToLower(name)
+	if _, known := s.vars.get(name); !known { // this defines a custom parameter, which takes memory
+		if err := s.assignCharged(name, "", local); err != nil {
+			return err
+		}
+	}
+	s.vars.assign(name, nil, local)
+	s.applySettings()
+	return nil
+}
+
 // isIdentity reports whether a parameter decides whose privileges count.
 func isIdentity(name string) bool {
 	return strings.EqualFold(name, "role") || strings.EqualFold(name, "session_authorization")
@@ -117,8 +134,7 @@ func isIdentity(name string) bool {
 // The value lives in the settings, so that ROLLBACK and SET LOCAL undo it as any other.
 func (s *Session) setRole(ctx context.Context, name, role string, local bool) error {
 	stored := "none" // not the default, which is the role that the client connected with
-	switch own := strings.EqualFold(role, "none") || strings.EqualFold(role, "default"); {
-	case own:
+	switch {
 	case strings.EqualFold(name, "session_authorization"):
 		r, err := s.rights().ResolveRole(ctx, role)
 		if err != nil {
@@ -127,7 +143,7 @@ func (s *Session) setRole(ctx context.Context, name, role string, local bool) er
 		if r == nil || r.ID != s.loginID {
 			return pgerror.New(pgerrcode.FeatureNotSupported, "SET SESSION AUTHORIZATION is not supported").WithHint("Use SET ROLE.")
 		}
-	default:
+	case role != "none":
 		r, err := s.mayBecome(ctx, role)
 		if err != nil {
 			return err
@@ -139,17 +155,18 @@ func (s *Session) setRole(ctx context.Context, name, role string, local bool) er
 	return nil
 }
 
-// storedRole is the value of the parameter role: the ID and the name, which others may give to another role.
-func storedRole(r *catalog.Role) string { return fmt.Sprint(r.ID, " ", r.Name) }
+// storedRole is the value of the parameter role. It has the ID, because another role may get the name.
+// As in PostgreSQL, is_superuser shows what the role was when it was set.
+func storedRole(r *catalog.Role) string { return fmt.Sprintf("%d %t %s", r.ID, r.Superuser, r.Name) }
 
 // currentRole is the inverse of storedRole; 0 and "none": no role was set.
-func currentRole(stored string) (catalog.ID, string) {
-	number, name, ok := strings.Cut(stored, " ")
-	id, err := strconv.ParseUint(number, 10, 32)
-	if !ok || err != nil {
-		return 0, stored
+func currentRole(stored string) (id catalog.ID, name string, superuser bool) {
+	parts := strings.SplitN(stored, " ", 3)
+	number, err := strconv.ParseUint(parts[0], 10, 32)
+	if len(parts) < 3 || err != nil {
+		return 0, stored, false
 	}
-	return catalog.ID(id), name
+	return catalog.ID(number), parts[2], parts[1] == "true"
 }
 
 // mayBecome returns a role, unless the session's user is no member of it.
@@ -164,7 +181,7 @@ func (s *Session) mayBecome(ctx context.Context, role string) (*catalog.Role, er
 		return nil, err
 	}
 	if target == nil || login == nil {
-		return nil, pgerror.New(pgerrcode.UndefinedObject, "role %q does not exist", role)
+		return nil, pgerror.New(pgerrcode.InvalidParameterValue, "role %q does not exist", role)
 	}
 	if login.Superuser || target.ID == login.ID {
 		return target, nil
@@ -294,10 +311,12 @@ func (s *Session) applySettings() {
 	env.Names = outputNames{s}
 	env.IntervalISO = s.vars.raw("IntervalStyle") == "iso_8601"
 	s.env = &env // values on their way keep the one they started with
-	s.user, s.roleID = s.sessionUser, s.loginID
-	if id, name := currentRole(s.vars.raw("role")); id != 0 {
-		s.user, s.roleID = name, id
+	id, name, superuser := currentRole(s.vars.raw("role"))
+	if id == 0 {
+		id, name, superuser = s.loginID, s.sessionUser, s.loginSuper
 	}
+	s.user, s.roleID = name, id
+	s.vars.defaults["is_superuser"] = map[bool]string{true: "on", false: "off"}[superuser]
 	s.path = s.vars.searchPath(s.user) // loadRole finds out whether the role has another name now
 	s.checkClient = s.vars.duration("client_connection_check_interval")
 	for i := range settingTable {
@@ -382,7 +401,8 @@ func (s *Session) discard(st *ast.DiscardStmt) (string, error) {
 		s.closeCursors()
 		s.seq = nil
 		s.vars.assigned = &assigned{}
-		return "DISCARD ALL", s.setRole(s.ctx, "session_authorization", "default", false)
+		s.applySettings()
+		return "DISCARD ALL", nil
 	case ast.DiscardMode_DISCARD_PLANS:
 		return "DISCARD PLANS", nil
 	case ast.DiscardMode_DISCARD_SEQUENCES:

@@ -2,6 +2,8 @@ package session
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -28,6 +30,31 @@ func (s *Session) storedSettings(lists ...[]string) {
 	}
 }
 
+// defaultRole makes the first stored role that the session user may become the session's default.
+// As in PostgreSQL, a role that is missing or forbidden only raises a warning.
+func (s *Session) defaultRole(ctx context.Context, lists ...[]string) error {
+	for _, entry := range slices.Concat(lists...) {
+		role, ok := strings.CutPrefix(entry, "role=")
+		if !ok {
+			continue
+		}
+		if role == "none" {
+			break
+		}
+		_, err := s.mayBecome(ctx, role)
+		if err == nil {
+			s.vars.defaults["role"] = role
+			break
+		}
+		var pe *pgerror.Error
+		if !errors.As(err, &pe) || pe.Code != pgerrcode.InvalidParameterValue && pe.Code != pgerrcode.InsufficientPrivilege {
+			return err
+		}
+		s.warn(pe.Code, pe.Message)
+	}
+	return nil
+}
+
 // alterSystem runs ALTER SYSTEM: new sessions of all nodes begin with the setting.
 func (s *Session) alterSystem(ctx context.Context, st *ast.VariableSetStmt) error {
 	if err := s.loadRole(ctx); err != nil {
@@ -45,6 +72,9 @@ func (s *Session) alterSystem(ctx context.Context, st *ast.VariableSetStmt) erro
 			name, value, _ := strings.Cut(entry, "=")
 			if !strings.EqualFold(name, st.Name) {
 				continue
+			}
+			if isIdentity(name) {
+				return nil, pgerror.New(pgerrcode.CantChangeRuntimeParam, "parameter %q cannot be changed", name)
 			}
 			if _, err := normalize(name, value); err != nil {
 				return nil, err

@@ -345,6 +345,7 @@ const (
 	TransactionStmtKind_TRANS_STMT_START         = pg.TransactionStmtKind_TRANS_STMT_START
 	VariableSetKind_VAR_RESET                    = pg.VariableSetKind_VAR_RESET
 	VariableSetKind_VAR_RESET_ALL                = pg.VariableSetKind_VAR_RESET_ALL
+	VariableSetKind_VAR_SET_CURRENT              = pg.VariableSetKind_VAR_SET_CURRENT
 	VariableSetKind_VAR_SET_DEFAULT              = pg.VariableSetKind_VAR_SET_DEFAULT
 	VariableSetKind_VAR_SET_MULTI                = pg.VariableSetKind_VAR_SET_MULTI
 	VariableSetKind_VAR_SET_VALUE                = pg.VariableSetKind_VAR_SET_VALUE
