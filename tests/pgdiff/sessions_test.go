@@ -18,7 +18,7 @@ import (
 var scriptFlag = flag.String("script", "", "run only the scripts of sessions that match this regular expression")
 
 // script is what several sessions run, one line after the other: "a SELECT 1". "b& SELECT 2" does not wait for
-// the answer; "b" alone does, later.
+// the answer; "b" alone does, later. "c \connect role database" replaces c's connection.
 type script struct {
 	about   string
 	line    int
@@ -105,6 +105,35 @@ func (s *sessions) conn(t *testing.T, who string) *pgx.Conn {
 	return c
 }
 
+// login connects as a role and returns the SQLSTATEs of the warnings and of the error.
+func (s *sessions) login(t *testing.T, who, role, database string) string {
+	s.disconnect(t, who)
+	cfg, err := pgx.ParseConfig(s.dsn)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var codes []string
+	cfg.User, cfg.Database = role, database
+	cfg.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) { codes = append(codes, n.Code) }
+	var pe *pgconn.PgError
+	switch c, err := pgx.ConnectConfig(t.Context(), cfg); {
+	case err == nil:
+		s.conns[who] = c
+	case errors.As(err, &pe):
+		codes = append(codes, pe.Code)
+	default:
+		t.Fatal(err)
+	}
+	return fmt.Sprint(codes)
+}
+
+func (s *sessions) disconnect(t *testing.T, who string) {
+	if c := s.conns[who]; c != nil {
+		_ = c.Close(t.Context())
+		delete(s.conns, who)
+	}
+}
+
 // ask returns the SQLSTATE, or the tag and the rows.
 func ask(ctx context.Context, c *pgx.Conn, sql string) string {
 	rows, _ := c.Query(ctx, sql, pgx.QueryExecModeSimpleProtocol) // rows.Err has its error
@@ -147,6 +176,10 @@ func (s *sessions) play(t *testing.T, sc script, level string, number int) strin
 				done <- o
 			case <-time.After(waitsAfter):
 			}
+		case strings.HasPrefix(sql, `\connect `):
+			args := strings.Fields(sql)
+			told = append(told, who+" "+sql+" -> "+s.login(t, who, args[1], args[2]))
+			defer s.disconnect(t, who)
 		case sql == "":
 			told = append(told, who+" -> "+<-later[who])
 			delete(later, who)

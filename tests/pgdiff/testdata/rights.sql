@@ -320,3 +320,79 @@ VACUUM ANALYZE theirs, mine;
 RESET ROLE;
 ANALYZE theirs, mine;
 DROP TABLE theirs, mine; REVOKE ALL ON SCHEMA pgdiff FROM pgdiff_s; DROP ROLE pgdiff_s;
+
+-- A new name takes the right to create the object.
+CREATE ROLE pgdiff_s; GRANT USAGE ON SCHEMA pgdiff TO pgdiff_s; CREATE SCHEMA pgdiff_own AUTHORIZATION pgdiff_s;
+CREATE TABLE mine (id int PRIMARY KEY); CREATE SEQUENCE myseq; CREATE TABLE theirs (id int); CREATE SEQUENCE theirseq;
+ALTER TABLE mine OWNER TO pgdiff_s; ALTER SEQUENCE myseq OWNER TO pgdiff_s;
+SET ROLE pgdiff_s;
+ALTER SCHEMA pgdiff_own RENAME TO postgres;
+ALTER SCHEMA pgdiff RENAME TO pgdiff_new;
+ALTER TABLE mine RENAME TO mine2;
+ALTER INDEX mine_pkey RENAME TO mine_key;
+ALTER SEQUENCE myseq RENAME TO myseq2;
+ALTER TABLE mine RENAME CONSTRAINT mine_pkey TO mine_key;
+ALTER TABLE mine RENAME id TO n;
+ALTER TABLE theirs RENAME TO theirs2;
+ALTER TABLE theirs RENAME CONSTRAINT nosuch TO other;
+ALTER TABLE theirs SET SCHEMA pgdiff;
+ALTER SEQUENCE theirseq SET LOGGED;
+ALTER TABLE mine SET SCHEMA pgdiff_own;
+ALTER TABLE pgdiff_own.mine RENAME TO mine2;
+ALTER TABLE pgdiff_own.mine2 SET SCHEMA pgdiff;
+RESET ROLE;
+GRANT CREATE ON DATABASE postgres TO pgdiff_s; SET ROLE pgdiff_s;
+ALTER SCHEMA pgdiff_own RENAME TO pgdiff_new; ALTER SCHEMA pgdiff_new RENAME TO pgdiff_own;
+RESET ROLE; REVOKE CREATE ON DATABASE postgres FROM pgdiff_s;
+ALTER SEQUENCE myseq SET SCHEMA pgdiff;
+ALTER SEQUENCE theirs RENAME TO theirs2;
+ALTER VIEW theirs RENAME TO theirs2;
+ALTER SEQUENCE theirs SET SCHEMA pgdiff_own;
+
+-- Reserved names.
+BEGIN; ALTER SCHEMA pgdiff_own RENAME TO pg_own;
+ROLLBACK;
+BEGIN; ALTER ROLE pgdiff_s RENAME TO pg_s;
+ROLLBACK;
+ALTER ROLE pg_read_all_stats RENAME TO pgdiff_stats;
+ALTER ROLE pg_monitor LOGIN;
+ALTER ROLE pg_monitor SET work_mem = 1000;
+
+-- LIKE, lastval and pg_sequences take the right to read.
+GRANT USAGE ON theirseq TO pgdiff_s; SET ROLE pgdiff_s;
+CREATE TABLE pgdiff_own.l (LIKE theirs);
+SELECT nextval('theirseq');
+SELECT lastval(), last_value FROM pg_sequences WHERE sequencename = 'theirseq';
+RESET ROLE; REVOKE USAGE ON theirseq FROM pgdiff_s; SET ROLE pgdiff_s;
+SELECT lastval();
+SELECT last_value FROM pg_sequences WHERE sequencename = 'theirseq';
+RESET ROLE; GRANT SELECT ON theirs, theirseq TO pgdiff_s; SET ROLE pgdiff_s;
+SELECT lastval(), last_value FROM pg_sequences WHERE sequencename = 'theirseq';
+CREATE TABLE pgdiff_own.l (LIKE theirs);
+RESET ROLE;
+DROP SCHEMA pgdiff_own CASCADE; DROP TABLE theirs; DROP SEQUENCE myseq, theirseq; REVOKE ALL ON SCHEMA pgdiff FROM pgdiff_s; DROP ROLE pgdiff_s;
+
+-- Only "none" in lower case is not a role. is_superuser follows the role.
+SET ROLE "default";
+CREATE ROLE "default"; CREATE ROLE "NONE";
+SET ROLE "default";
+SELECT current_user, current_setting('is_superuser');
+SET ROLE "NONE";
+SET role FROM CURRENT;
+SELECT current_user, current_setting('is_superuser');
+BEGIN; SET LOCAL ROLE NONE;
+SHOW is_superuser;
+COMMIT;
+SHOW is_superuser;
+SELECT set_config('role', NULL, false);
+SELECT current_user, current_setting('is_superuser');
+DROP ROLE "default", "NONE";
+
+-- FROM CURRENT keeps a value, and NULL resets it.
+BEGIN; SET LOCAL search_path = "A b", pgdiff; SET search_path FROM CURRENT; COMMIT;
+SHOW search_path;
+SET lock_timeout = '2min'; SET lock_timeout FROM CURRENT;
+SHOW lock_timeout;
+SET no.such FROM CURRENT;
+SELECT set_config('search_path', NULL, false), set_config('lock_timeout', NULL, false), set_config('app.fresh', NULL, false);
+SET search_path = pgdiff;
