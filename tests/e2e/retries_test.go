@@ -297,9 +297,10 @@ func storedSettings(t *testing.T, c *Cluster) {
 	conn := c.Connect(t, 0)
 	_, err := conn.Exec(t.Context(), "ALTER SYSTEM SET default_transaction_isolation = 'none'")
 	require.Equal(t, "22023", sqlState(err), err)
-	c.Exec(t, 0, "ALTER SYSTEM RESET default_transaction_isolation")
-	require.Equal(t, "serializable", level(0, "postgres", "postgres"), "as in a cluster that is older than the setting")
-	c.Exec(t, 0, "ALTER SYSTEM SET default_transaction_isolation = 'read committed'")
+	for _, reset := range []string{"RESET default_transaction_isolation", "RESET ALL", "SET default_transaction_isolation = DEFAULT"} {
+		c.Exec(t, 0, "ALTER SYSTEM SET default_transaction_isolation = 'serializable'", "ALTER SYSTEM "+reset)
+		require.Equal(t, "read committed", level(0, "postgres", "postgres"), reset)
+	}
 }
 
 // rechecks: at READ COMMITTED a statement that waited for a row looks at its conditions again.

@@ -64,7 +64,7 @@ func EnsureBootstrap(ctx context.Context, db DB) error {
 			}
 		}
 		// Without this record a cluster is older, and its transactions stay SERIALIZABLE.
-		if err := t.Put(ctx, settingsKey, encodeSettings([]string{"default_transaction_isolation=read committed"}), blind); err != nil {
+		if err := t.Put(ctx, settingsKey, encodeSettings(withIsolation(nil, defaultIsolation)), blind); err != nil {
 			return err
 		}
 		return t.Put(ctx, bootstrapKey, []byte{formatVersion}, condition(r))

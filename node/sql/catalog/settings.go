@@ -2,11 +2,29 @@ package catalog
 
 import (
 	"context"
+	"slices"
+	"strings"
 
 	"github.com/atolldb/atoll/node/keys"
 )
 
 var settingsKey = append(keys.TablePrefix(bootstrapTable), "settings"...)
+
+// The stored settings name an isolation level, even after a reset. Only a cluster that is older than
+// the setting has none. Its applications may rely on SERIALIZABLE, which was the default then.
+const (
+	defaultIsolation = "read committed"
+	legacyIsolation  = "serializable"
+)
+
+// withIsolation adds a default isolation level to settings that have none.
+func withIsolation(list []string, level string) []string {
+	const prefix = "default_transaction_isolation="
+	if slices.ContainsFunc(list, func(entry string) bool { return strings.HasPrefix(entry, prefix) }) {
+		return list
+	}
+	return append(list, prefix+level)
+}
 
 // clusterSettings is what a node knows of them, and by which schema generation.
 type clusterSettings struct {
@@ -31,6 +49,7 @@ func (c *Collection) ClusterSettings(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+	list = withIsolation(list, legacyIsolation)
 	c.m.mu.Lock()
 	c.m.settings = &clusterSettings{generation, list}
 	c.m.mu.Unlock()
@@ -47,9 +66,10 @@ func (c *Collection) ChangeClusterSettings(ctx context.Context, change func([]st
 	if err != nil {
 		return err
 	}
-	if list, err = change(list); err != nil {
+	if list, err = change(withIsolation(list, legacyIsolation)); err != nil {
 		return err
 	}
+	list = withIsolation(list, defaultIsolation)
 	c.placed = true // a new schema generation, by which the nodes notice
 	return c.t.Put(ctx, settingsKey, encodeSettings(list), c.condition(settingsKey, r))
 }
