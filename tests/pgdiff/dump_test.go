@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/tests/e2e"
 )
@@ -32,6 +33,7 @@ func TestDumps(t *testing.T) {
 		t.Skip("starts a cluster")
 	}
 	servers := map[string]string{"postgres": startPostgres(t), "atoll": e2e.StartCluster(t).DSN(1)}
+	t.Run("settings", func(t *testing.T) { dumpedSettings(t, servers["atoll"], servers["postgres"]) })
 	dir, want := t.TempDir(), ""
 	for from, dsn := range servers {
 		query(t, dsn, dumped)
@@ -67,6 +69,25 @@ func TestDumps(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+// dumpedSettings moves a role and a database with settings to the other server, and back.
+func dumpedSettings(t *testing.T, from, to string) {
+	query(t, from, "CREATE DATABASE tuned")
+	query(t, from, `CREATE ROLE tuned; ALTER ROLE tuned SET search_path = "Acme", public; ALTER ROLE tuned SET app.note = 'it''s';
+		ALTER DATABASE tuned SET statement_timeout = '5min'`)
+	for range 2 {
+		roles, database := filepath.Join(t.TempDir(), "roles"), filepath.Join(t.TempDir(), "database")
+		tool(t, "pg_dumpall", "--globals-only", "--file", roles, "--dbname", from)
+		tool(t, "pg_dump", "--create", "--file", database, "--dbname", from+"&dbname=tuned")
+		tool(t, "psql", "-X", "-q", "-f", roles, to) // CREATE ROLE postgres always fails
+		tool(t, "psql", "-X", "-q", "-v", "ON_ERROR_STOP=1", "-f", database, to)
+		require.Equal(t, `app.note=it's; search_path="Acme", public; statement_timeout=5min`,
+			query(t, to, "SELECT string_agg(s, '; ' ORDER BY s) FROM pg_db_role_setting, unnest(setconfig) s"))
+		query(t, from, "DROP DATABASE tuned WITH (FORCE)")
+		query(t, from, "DROP ROLE tuned")
+		from, to = to, from
 	}
 }
 

@@ -25,7 +25,7 @@ func init() {
 		"pg_sequences": pgSequences, "pg_views": pgViews, "pg_stat_activity": pgStatActivity, "pg_locks": pgLocks,
 		"pg_stat_all_tables": statTables(true), "pg_stat_user_tables": statTables(false),
 		"pg_statio_all_tables": statTables(true), "pg_statio_user_tables": statTables(false),
-		"pg_stat_database": pgStatDatabase,
+		"pg_stat_database": pgStatDatabase, "pg_db_role_setting": pgDBRoleSetting,
 	}
 }
 

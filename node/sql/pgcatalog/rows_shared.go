@@ -26,6 +26,31 @@ func pgDatabase(s *scan) error {
 	return nil
 }
 
+// pgDBRoleSetting lists what ALTER DATABASE and ALTER ROLE have set. OID 0 means all databases or roles.
+func pgDBRoleSetting(s *scan) error {
+	snap, err := s.snapshot()
+	if err != nil {
+		return err
+	}
+	row := func(database, role catalog.ID, settings []string) error {
+		if len(settings) == 0 {
+			return nil
+		}
+		return s.row("setdatabase", database, "setrole", role, "setconfig", settings)
+	}
+	for _, d := range snap.databases {
+		if err := row(d.ID, 0, d.Settings); err != nil {
+			return err
+		}
+	}
+	for _, r := range snap.roles {
+		if err := row(0, r.ID, r.Settings); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // settingsArray is a role's or database's SET list, or NULL.
 func settingsArray(v []string) any {
 	if len(v) == 0 {
