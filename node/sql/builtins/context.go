@@ -118,6 +118,8 @@ type Backends interface {
 	// BlockingPIDs returns the processes that keep one waiting for a row; 0 stands for a transaction
 	// without a session.
 	BlockingPIDs(ctx context.Context, pid int32) []int32
+	// ReloadConfig runs pg_reload_conf; the current role must be a superuser.
+	ReloadConfig(ctx context.Context) error
 }
 
 // Sequences is what nextval and its like ask for.

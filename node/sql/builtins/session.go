@@ -59,6 +59,13 @@ func sessionFuncs(r *registry) {
 		}
 		return types.NewArray1(types.OIDInt4, out), nil
 	}, "pg_blocking_pids")
+	r.fn(func(ctx *EvalContext, _ []types.Datum) (types.Datum, error) {
+		if ctx.Backends == nil {
+			return types.Null, pgerror.New(pgerrcode.FeatureNotSupported, "pg_reload_conf() is not supported here")
+		}
+		defer ctx.waits()()
+		return types.NewBool(true), ctx.Backends.ReloadConfig(ctx.context())
+	}, "pg_reload_conf")
 	r.fn(withSession(func(_ *EvalContext, s Session, _ []types.Datum) (types.Datum, error) {
 		id, err := s.ExportSnapshot()
 		if err != nil {

@@ -40,6 +40,7 @@ func (r *remote) SignalBackend(context.Context, int32, bool) (bool, error) {
 	return true, nil
 }
 func (r *remote) BlockingPIDs(context.Context, int32) []int32 { r.asked(); return nil }
+func (r *remote) ReloadConfig(context.Context) error          { r.asked(); return nil }
 
 func TestFunctionsWaitWithoutATurn(t *testing.T) {
 	turn := &pausable{computes: true}
@@ -51,10 +52,10 @@ func TestFunctionsWaitWithoutATurn(t *testing.T) {
 		require.True(t, turn.computes)
 	}
 	call(IdentityValue)
-	for _, name := range []string{"nextval", "pg_cancel_backend", "pg_terminate_backend", "pg_blocking_pids"} {
+	for _, name := range []string{"nextval", "pg_cancel_backend", "pg_terminate_backend", "pg_blocking_pids", "pg_reload_conf"} {
 		procs := ProcsByName(name)
 		require.NotEmpty(t, procs, name)
 		call(procs[0].Fn(procs[0].Args, procs[0].Result))
 	}
-	require.Equal(t, 5, r.calls)
+	require.Equal(t, 6, r.calls)
 }

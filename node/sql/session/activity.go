@@ -169,6 +169,18 @@ func (e *Engine) Signal(pid int32, user string, terminate bool) bool {
 	return true
 }
 
+// ReloadConfig implements builtins.Backends. There is nothing to reload: each new session reads the
+// stored settings.
+func (f functions) ReloadConfig(ctx context.Context) error {
+	if err := f.s.loadRole(ctx); err != nil {
+		return err
+	}
+	if !f.s.role.Superuser {
+		return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied for function pg_reload_conf")
+	}
+	return nil
+}
+
 // SignalBackend implements builtins.Backends, with PostgreSQL's rights.
 func (f functions) SignalBackend(ctx context.Context, pid int32, terminate bool) (bool, error) {
 	s := f.s
