@@ -136,7 +136,7 @@ func (s *session) exec(ctx context.Context, sql string) (string, error) {
 		}
 		var tag string
 		err = s.in(ctx, func(ctx context.Context) (err error) {
-			x := &ddl.Executor{Session: s, Exprs: &exprs{s}, Rows: rowio.RowCodec{}}
+			x := &ddl.Executor{Session: s, Exprs: &exprs{s}, Rows: rowio.RowCodec{}, ChangeSettings: ddl.ChangeSettings}
 			tag, err = x.Execute(ctx, st.Node)
 			return err
 		})

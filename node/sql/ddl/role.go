@@ -319,7 +319,7 @@ func (x *Executor) alterRoleSet(ctx context.Context, s *ast.AlterRoleSetStmt) er
 		}
 	}
 	return x.changeRole(ctx, r.ID, func(m *catalog.Role) (err error) {
-		m.Settings, err = ChangeSettings(m.Settings, s.Setstmt)
+		m.Settings, err = x.ChangeSettings(m.Settings, s.Setstmt)
 		return err
 	})
 }

@@ -326,7 +326,7 @@ func (x *Executor) changeDatabase(ctx context.Context, name string, change func(
 
 func (x *Executor) alterDatabaseSet(ctx context.Context, s *ast.AlterDatabaseSetStmt) error {
 	return x.changeDatabase(ctx, s.Dbname, func(d *catalog.Database) (err error) {
-		d.Settings, err = ChangeSettings(d.Settings, s.Setstmt)
+		d.Settings, err = x.ChangeSettings(d.Settings, s.Setstmt)
 		return err
 	})
 }
@@ -351,7 +351,8 @@ func ChangeSettings(in []string, s *ast.VariableSetStmt) ([]string, error) {
 		for _, a := range s.Args {
 			c := a.GetAConst()
 			if c == nil {
-				continue
+				return nil, pgerror.New(pgerrcode.FeatureNotSupported, "SET TIME ZONE INTERVAL is not supported here").
+					WithHint("Give the name of a zone or a number of hours.")
 			}
 			v := constText(c)
 			if name == "search_path" { // a list of names, as SET keeps it

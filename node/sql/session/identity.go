@@ -112,7 +112,8 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 		if err := s.loadRole(ctx); err != nil {
 			return "", err
 		}
-		x := &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s}}
+		x := &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
+			ChangeSettings: changeStoredSettings}
 		return x.Execute(ctx, st.Node)
 	}
 	return c

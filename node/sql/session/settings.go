@@ -58,8 +58,7 @@ var settingTable = []setting{
 	{name: "default_tablespace", desc: "Accepted for pg_dump; placement is a policy's matter."},
 	{name: "default_with_oids", kind: kindBool, def: "off", fixed: true, desc: "Accepted for old dumps; rows have no OIDs."},
 	{name: "default_transaction_deferrable", kind: kindBool, def: "off", desc: "Default deferrable status of new transactions."},
-	// The default of clusters that are older than the stored setting; new ones have another one there.
-	{name: "default_transaction_isolation", kind: kindEnum, def: "serializable", enum: isolationNames, desc: "Isolation level of new transactions."},
+	{name: "default_transaction_isolation", kind: kindEnum, def: "read committed", enum: isolationNames, desc: "Isolation level of new transactions."},
 	{name: "default_transaction_read_only", kind: kindBool, def: "off", report: true, desc: "Default read-only status of new transactions."},
 	{name: "default_transaction_use_follower_reads", kind: kindBool, def: "off",
 		desc: "New transactions only read, at a time that the nearest replicas can answer for (AS OF SYSTEM TIME follower_read_timestamp())."},
@@ -109,7 +108,7 @@ var settingTable = []setting{
 	{name: "TimeZone", def: "UTC", report: true, desc: "Time zone of timestamps with time zone."},
 	{name: "timezone_abbreviations", def: "Default", fixed: true, desc: "Accepted."},
 	{name: "transaction_deferrable", kind: kindBool, def: "off", desc: "Deferrable status of this transaction."},
-	{name: "transaction_isolation", kind: kindEnum, def: "serializable", enum: isolationNames, desc: "Isolation level of this transaction."},
+	{name: "transaction_isolation", kind: kindEnum, def: "read committed", enum: isolationNames, desc: "Isolation level of this transaction."},
 	{name: "transaction_read_only", kind: kindBool, def: "off", desc: "Whether this transaction may write."},
 	{name: "work_mem", kind: kindMemory, def: "65536", min: 64, max: math.MaxInt32, desc: "Accepted; --query-memory is the limit."},
 	{name: "xmloption", def: "content", desc: "Accepted for pg_dump."},
@@ -278,7 +277,12 @@ func normalize(name, value string) (string, error) {
 }
 
 func unknownSetting(name string) error {
-	return pgerror.New(pgerrcode.UndefinedObject, "unrecognized configuration parameter %q", name)
+	err := pgerror.New(pgerrcode.UndefinedObject, "unrecognized configuration parameter %q", name)
+	if isPostgresSetting(name) {
+		return err.WithDetail("PostgreSQL has this parameter, but Atoll does not support it.").
+			WithHint("Leave it out. SHOW ALL lists the supported parameters.")
+	}
+	return err
 }
 
 func (d *setting) parse(value string) (string, error) {

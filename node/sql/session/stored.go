@@ -8,7 +8,6 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
-	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
@@ -63,23 +62,10 @@ func (s *Session) alterSystem(ctx context.Context, st *ast.VariableSetStmt) erro
 	if !s.role.Superuser {
 		return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied to set parameter %q", st.Name)
 	}
+	if isIdentity(st.Name) && st.Kind == ast.VariableSetKind_VAR_SET_VALUE {
+		return pgerror.New(pgerrcode.CantChangeRuntimeParam, "parameter %q cannot be changed", st.Name)
+	}
 	return s.catalogView().ChangeClusterSettings(ctx, func(list []string) ([]string, error) {
-		list, err := ddl.ChangeSettings(list, st)
-		if err != nil {
-			return nil, err
-		}
-		for _, entry := range list {
-			name, value, _ := strings.Cut(entry, "=")
-			if !strings.EqualFold(name, st.Name) {
-				continue
-			}
-			if isIdentity(name) {
-				return nil, pgerror.New(pgerrcode.CantChangeRuntimeParam, "parameter %q cannot be changed", name)
-			}
-			if _, err := normalize(name, value); err != nil {
-				return nil, err
-			}
-		}
-		return list, nil
+		return changeStoredSettings(list, st)
 	})
 }
