@@ -166,3 +166,30 @@ func TestCancelRequestThroughAnotherNode(t *testing.T) {
 	request(a.PgConn().SecretKey())
 	requireCode(t, "57014", <-failed)
 }
+
+// TestNamesOfALockedTable: an operator must be able to name a table to find out why it is locked.
+func TestNamesOfALockedTable(t *testing.T) {
+	dsns := startNodes(t, 2)
+	holder, admin := connect(t, dsns[0]), connect(t, dsns[1])
+	mustExec(t, holder, "create table t (id serial primary key)")
+	mustExec(t, admin, "set lock_timeout = '1s'")
+	for _, lock := range []string{"lock t", "alter table t add n int", "alter table t rename to u", "truncate t", "drop table t"} {
+		mustExec(t, holder, "begin; "+lock)
+		for _, condition := range []string{
+			"not exists (select from pg_locks where relation = 't'::regclass and not granted)",
+			"to_regclass('public.t')::oid::regclass::text = 't'",
+			"to_regclass('u') is null",
+			"pg_table_is_visible('t_pkey'::regclass)",
+			"has_table_privilege('t', 'select')",
+			"has_column_privilege('t', 'id', 'select')",
+			"has_sequence_privilege('t_id_seq', 'usage')",
+			"pg_get_serial_sequence('t', 'id') = 'public.t_id_seq'",
+			"obj_description('t'::regclass, 'pg_class') is null",
+		} {
+			var ok bool
+			require.NoError(t, admin.QueryRow(sqlContext(t), "select "+condition).Scan(&ok), "%s: %s", lock, condition)
+			require.True(t, ok, "%s: %s", lock, condition)
+		}
+		mustExec(t, holder, "rollback")
+	}
+}

@@ -326,6 +326,11 @@ func (c *Collection) Lookup(ctx context.Context, n Name) (Entry, bool, error) {
 			c.m.mu.Unlock()
 		}
 	}
+	return c.readName(ctx, n)
+}
+
+// readName reads a name from the store, and caches it.
+func (c *Collection) readName(ctx context.Context, n Name) (Entry, bool, error) {
 	// The lease on what the name stands for protects the statement, not the name (S27).
 	back := c.latestNames()
 	r, err := c.Query().Get(ctx, n.key(), false)

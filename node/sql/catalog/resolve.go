@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 
@@ -135,6 +136,63 @@ func (c *Collection) SearchedSchema(ctx context.Context, p Path, name string) (I
 // A schema that was named and does not exist is an error (3F000), as is one that the user may not
 // use (42501).
 func (c *Collection) ResolveRelation(ctx context.Context, p Path, schema, name string) (*Relation, error) {
+	return searchSchemas(ctx, c, p, schema, func(id ID, schemaName string) (*Relation, error) {
+		return c.relationIn(ctx, p.Database, id, schemaName, name)
+	})
+}
+
+// RelationRef identifies a relation. The ID of a virtual relation is 0.
+type RelationRef struct {
+	Schema string
+	ID     ID
+}
+
+// IdentifyRelation is ResolveRelation for regclass: it neither waits for a lock on the relation nor
+// keeps others from changing it.
+func (c *Collection) IdentifyRelation(ctx context.Context, p Path, schema, name string) (*RelationRef, error) {
+	return searchSchemas(ctx, c, p, schema, func(id ID, schemaName string) (*RelationRef, error) {
+		if IsVirtualSchema(schemaName) {
+			if VirtualExists(schemaName, name) {
+				return &RelationRef{Schema: schemaName}, nil
+			}
+			return nil, nil
+		}
+		e, ok, err := c.peekName(ctx, Name{Class: ClassRelation, Database: p.Database, Schema: id, Name: name})
+		if err != nil || !ok {
+			return nil, err
+		}
+		return &RelationRef{Schema: schemaName, ID: e.ID}, nil
+	})
+}
+
+// peekName is Lookup for a relation that the transaction does not use. It tries the cache first,
+// because nextval('s') resolves its argument in every statement.
+func (c *Collection) peekName(ctx context.Context, n Name) (Entry, bool, error) {
+	if c.names || c.past != nil {
+		return c.Lookup(ctx, n) // it takes no lease in these cases
+	}
+	c.m.mu.Lock()
+	e, ok := c.m.names[n]
+	c.m.mu.Unlock()
+	if !ok {
+		return c.readName(ctx, n)
+	}
+	p, err := c.m.acquire(ctx, e.descriptor())
+	if err != nil && !errors.Is(err, errNoLease) {
+		return Entry{}, false, err
+	}
+	if p.desc != nil {
+		c.m.release(p)
+		// The holder of a lock may have committed a new name that this node has not heard of.
+		if p.desc.Head().State == DescPublic && relationOf(p.desc, "", e).called(n) {
+			return e, true, nil
+		}
+	}
+	return c.readName(ctx, n)
+}
+
+// searchSchemas calls find for the named schema, or else for each schema of the path until it has a result.
+func searchSchemas[T any](ctx context.Context, c *Collection, p Path, schema string, find func(id ID, name string) (*T, error)) (*T, error) {
 	if schema != "" {
 		id, ok, err := c.ResolveSchema(ctx, p.Database, schema)
 		if err != nil {
@@ -150,7 +208,7 @@ func (c *Collection) ResolveRelation(ctx context.Context, p Path, schema, name s
 			return nil, pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied for schema %s", schema)
 		}
 		p.Searched.note(schema, id, true, true)
-		return c.relationIn(ctx, p.Database, id, schema, name)
+		return find(id, schema)
 	}
 	for _, s := range p.Schemas(true) {
 		id, ok, err := c.SearchedSchema(ctx, p, s)
@@ -160,7 +218,7 @@ func (c *Collection) ResolveRelation(ctx context.Context, p Path, schema, name s
 		if !ok {
 			continue
 		}
-		r, err := c.relationIn(ctx, p.Database, id, s, name)
+		r, err := find(id, s)
 		if err != nil || r != nil {
 			return r, err
 		}
@@ -210,21 +268,27 @@ func (r *Relation) called(n Name) bool {
 }
 
 func (c *Collection) relation(ctx context.Context, schemaName string, e Entry) (*Relation, error) {
-	id := e.ID
+	d, err := c.Get(ctx, e.descriptor())
+	return relationOf(d, schemaName, e), err
+}
+
+// descriptor returns the ID of the descriptor that defines the object. An index is part of its table's.
+func (e Entry) descriptor() ID {
 	if e.Kind == KindIndex {
-		id = e.Table
+		return e.Table
 	}
-	d, err := c.Get(ctx, id)
-	if err != nil || d == nil {
-		return nil, err
-	}
+	return e.ID
+}
+
+// relationOf returns the relation in d that e stands for, or nil.
+func relationOf(d Descriptor, schemaName string, e Entry) *Relation {
 	r := &Relation{Schema: schemaName}
 	switch d := d.(type) {
 	case *Table:
 		r.Table = d
 		if e.Kind == KindIndex {
 			if r.Index = d.IndexByID(e.ID); r.Index == nil {
-				return nil, nil
+				return nil
 			}
 		}
 	case *Sequence:
@@ -232,9 +296,9 @@ func (c *Collection) relation(ctx context.Context, schemaName string, e Entry) (
 	case *View:
 		r.View = d
 	default:
-		return nil, nil
+		return nil
 	}
-	return r, nil
+	return r
 }
 
 // ResolveTable finds a table by name, or fails as PostgreSQL does when it is missing

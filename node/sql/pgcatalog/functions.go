@@ -200,17 +200,17 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 		if len(parts) > 3 || len(parts) == 3 && parts[0] != f.Query.Path.DatabaseName {
 			return 0, pgerror.New(pgerrcode.FeatureNotSupported, "cross-database references are not implemented: %q", name)
 		}
-		r, err := f.Query.Catalog.ResolveRelation(f.Ctx, f.Query.Path, schema, last)
+		r, err := f.Query.Catalog.IdentifyRelation(f.Ctx, f.Query.Path, schema, last)
 		if err != nil {
 			return 0, err
 		}
 		if r == nil {
 			return 0, catalog.NoRelation(schema, last)
 		}
-		if r.Virtual != "" {
-			return types.OID(all()[r.Schema][r.Virtual].id), nil
+		if r.ID == 0 {
+			return types.OID(all()[r.Schema][last].id), nil
 		}
-		return types.OID(r.ID()), nil
+		return types.OID(r.ID), nil
 	case types.OIDRegNamespace:
 		id, ok, err := f.Query.Catalog.ResolveSchema(f.Ctx, f.Query.Path.Database, last)
 		if err == nil && !ok {

@@ -327,3 +327,34 @@ a UPDATE t$ SET d = 2 WHERE id = 9
 a COMMIT
 b ALTER TABLE t$ ALTER c DROP NOT NULL
 b INSERT INTO t$ VALUES (9, NULL, 1)
+
+-- A cast to regclass waits for no lock.
+a CREATE TABLE t$ (id int PRIMARY KEY)
+a BEGIN
+a LOCK TABLE t$
+b BEGIN %
+b SELECT 't$'::regclass::text, to_regclass('t$_pkey')::text, has_table_privilege('t$', 'select')
+a ALTER TABLE t$ RENAME TO u$
+a SELECT to_regclass('t$')::text, to_regclass('u$')::text
+b SELECT to_regclass('t$')::text, to_regclass('u$')::text
+a COMMIT
+b COMMIT
+b SELECT to_regclass('t$')::text, to_regclass('u$')::text
+
+-- A cast to regclass takes no lock.
+a CREATE TABLE t$ (id int PRIMARY KEY)
+b BEGIN %
+b SELECT 't$'::regclass::text
+a DROP TABLE t$
+b COMMIT
+b SELECT to_regclass('t$')::text
+
+-- nextval waits for a locked sequence, although its regclass argument does not.
+a CREATE SEQUENCE s$
+a BEGIN
+a ALTER SEQUENCE s$ RESTART WITH 50
+b BEGIN %
+b& SELECT nextval('s$')
+a COMMIT
+b
+b COMMIT
