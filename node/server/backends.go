@@ -108,6 +108,7 @@ const (
 	sessionFieldWants // the same, and the time
 	sessionFieldDatabaseID
 	sessionFieldUserID
+	sessionFieldWantsMode // follows sessionFieldWants
 )
 
 var errCorruptSessions = errors.New("server: corrupt encoding of sessions")
@@ -135,6 +136,7 @@ func encodeSessions(all []catalog.SessionInfo) []byte {
 		}
 		if w := s.Wants; w != nil {
 			m = wire.AppendBytes(m, sessionFieldWants, binary.BigEndian.AppendUint64(encodeHold(w.Hold), uint64(w.Since.UnixNano())))
+			m = wire.AppendString(m, sessionFieldWantsMode, w.Mode)
 		}
 		b = wire.AppendBytes(b, sessionsField, m)
 	}
@@ -177,6 +179,8 @@ func decodeSessions(b []byte) (out []catalog.SessionInfo, waits []catalog.LockWa
 				s.Holds = append(s.Holds, decodeHold(data))
 			case n == sessionFieldWants && len(data) == 24:
 				s.Wants = &catalog.Want{Hold: decodeHold(data), Since: time.Unix(0, int64(binary.BigEndian.Uint64(data[16:])))}
+			case n == sessionFieldWantsMode && s.Wants != nil:
+				s.Wants.Mode = string(data)
 			}
 			return nil
 		})

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -192,4 +193,66 @@ func TestNamesOfALockedTable(t *testing.T) {
 		}
 		mustExec(t, holder, "rollback")
 	}
+}
+
+// TestWaitsForATable checks the wait event, the lock mode and the blocker, as another node shows them.
+func TestWaitsForATable(t *testing.T) {
+	dsns := startNodes(t, 2)
+	holder, waiter, admin := connect(t, dsns[1]), connect(t, dsns[0]), connect(t, dsns[1])
+	mustExec(t, admin, "create table t (id int primary key, v int); insert into t values (1, 1)")
+	const update = "update t set v = 2"
+	for _, c := range []struct{ held, waits, mode string }{
+		{update, "create index i on t (v)", "ShareLock"},
+		{update, "drop index i", "AccessExclusiveLock"},
+		{update, "create index concurrently i on t (v)", "ShareUpdateExclusiveLock"},
+		{update, "drop index concurrently i", "ShareUpdateExclusiveLock"},
+		{update, "alter table t add unique (v)", "AccessExclusiveLock"},
+		{update, "begin; lock t in exclusive mode; commit", "ExclusiveLock"},
+		{"lock t", "select * from t", "AccessShareLock"},
+		{"lock t", "select * from t for update", "RowShareLock"},
+		{"lock t", update, "RowExclusiveLock"},
+		{"lock t", "truncate t", "AccessExclusiveLock"},
+	} {
+		mustExec(t, holder, "begin; "+c.held)
+		done := make(chan error, 1)
+		go func() {
+			_, err := waiter.Exec(sqlContext(t), c.waits)
+			done <- err
+		}()
+		want := fmt.Sprintf("Lock relation t %s {%d}", c.mode, holder.PgConn().PID())
+		eventually(t, func() error {
+			var got string
+			err := admin.QueryRow(sqlContext(t), `select concat_ws(' ', wait_event_type, wait_event, relation::regclass::text, mode, pg_blocking_pids(pid))
+				from pg_stat_activity join pg_locks using (pid)
+				where pid = $1 and locktype = 'relation' and not granted and waitstart is not null`, waiter.PgConn().PID()).Scan(&got)
+			if got != want {
+				return errors.Join(err, fmt.Errorf("%s: %q, want %q", c.waits, got, want))
+			}
+			return err
+		})
+		mustExec(t, holder, "commit")
+		require.NoError(t, <-done, c.waits)
+	}
+}
+
+func TestClientAddress(t *testing.T) {
+	dsns := startNodes(t, 2)
+	client, admin := connect(t, dsns[0]), connect(t, dsns[1])
+	want := netip.MustParseAddrPort(client.PgConn().Conn().LocalAddr().String())
+	for _, format := range []int16{pgx.TextFormatCode, pgx.BinaryFormatCode} {
+		eventually(t, func() error {
+			var addr netip.Addr
+			var port uint16
+			err := admin.QueryRow(sqlContext(t), "select client_addr, client_port from pg_stat_activity group by 1, 2 having min(pid) = $1 order by 1",
+				pgx.QueryResultFormats{format}, client.PgConn().PID()).Scan(&addr, &port)
+			if got := netip.AddrPortFrom(addr, port); err == nil && got != want {
+				err = fmt.Errorf("%s, want %s", got, want)
+			}
+			return err
+		})
+	}
+	var host, text string
+	require.NoError(t, client.QueryRow(sqlContext(t), "select host(client_addr), client_addr::text from pg_stat_activity where pid = pg_backend_pid()").Scan(&host, &text))
+	require.Equal(t, want.Addr().String(), host)
+	require.Equal(t, netip.PrefixFrom(want.Addr(), want.Addr().BitLen()).String(), text)
 }

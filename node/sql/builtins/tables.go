@@ -336,7 +336,7 @@ func newRegistry() *registry {
 	r := &registry{m: map[string]*impl{}, used: map[string]bool{}}
 	for _, add := range []func(*registry){
 		compareFuncs, intFuncs, floatFuncs, numericFuncs, stringFuncs, patternFuncs, byteaFuncs, castFuncs,
-		datetimeFuncs, arrayFuncs, jsonFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
+		datetimeFuncs, arrayFuncs, jsonFuncs, inetFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
 	} {
 		add(r)
 	}

@@ -32,6 +32,7 @@ type Collection struct {
 
 	mu      sync.Mutex // see holds.go
 	want    *Want
+	step    *Collection // see Step
 	pins    map[ID]pin
 	created map[ID]bool             // made by this transaction
 	base    map[ID]uint64           // version before this transaction's first write
@@ -59,6 +60,7 @@ type Collection struct {
 
 	lockTimeout func() time.Duration // see LimitWaits
 	onlyReads   func() bool          // see ReadersGoOn
+	lockMode    func() string        // see NameWaits
 	moreFollows func() bool          // see MoreFollows
 	beside      map[ID]bool          // of those in locked: readers go on
 

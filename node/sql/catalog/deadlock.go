@@ -221,7 +221,11 @@ type waiter struct {
 // waits begins a wait for an object: see waitRecord.Version. Call end afterwards.
 func (c *Collection) waits(id ID, version uint64) *waiter {
 	now := time.Now()
-	c.setWant(&Want{Hold{id, version}, now})
+	want := &Want{Hold: Hold{id, version}, Since: now}
+	if c.lockMode != nil {
+		want.Mode = c.lockMode()
+	}
+	c.setWant(want)
 	w := &waiter{c: c, began: now, rec: waitRecord{ID: rand.Uint64() | 1, Since: now.UnixNano(), Wants: id, Version: version,
 		Txn: c.t.ID(), Queues: version == 0 && c.queues()}}
 	for id, p := range c.pins {

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"context"
 	"slices"
 	"time"
 )
@@ -17,6 +18,7 @@ type Hold struct {
 type Want struct {
 	Hold
 	Since time.Time
+	Mode  string // for pg_locks; empty if unknown
 }
 
 // waitsFor reports whether one who wants w must wait for the end of h.
@@ -51,6 +53,30 @@ func (c *Collection) Wants() *Want {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.want
+}
+
+// NameWaits sets the source of the lock mode that pg_locks shows while the transaction waits for an object.
+func (c *Collection) NameWaits(mode func() string) { c.lockMode = mode }
+
+type clientKey struct{}
+
+// WithSteps returns a context in which Manager.Run reports its transactions as steps of c's statement.
+// An online schema change waits in those, not in the client's transaction.
+func (c *Collection) WithSteps(ctx context.Context) context.Context {
+	return context.WithValue(ctx, clientKey{}, c)
+}
+
+// Step returns the view of the step that is running, or nil. It may be called from any goroutine.
+func (c *Collection) Step() *Collection {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.step
+}
+
+func (c *Collection) setStep(step *Collection) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.step = step
 }
 
 func (c *Collection) setWant(w *Want) {

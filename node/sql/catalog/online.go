@@ -24,6 +24,11 @@ func (m *Manager) Run(ctx context.Context, name string, f func(context.Context, 
 			}
 			c = m.NewCollection(t)
 			c.alone = true
+			if client, ok := ctx.Value(clientKey{}).(*Collection); ok {
+				c.lockMode = client.lockMode
+				client.setStep(c)
+				defer client.setStep(nil)
+			}
 			if err := f(ctx, c); err != nil {
 				return err
 			}

@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"cmp"
 	"strconv"
 
 	"github.com/atolldb/atoll/node/kv"
@@ -42,14 +43,14 @@ func pgLocks(s *scan) error {
 		if a.Wait == nil {
 			continue
 		}
-		if a.Wait.Table != 0 {
-			kind, mode := "tuple", "ExclusiveLock"
-			if a.Wait.Object {
-				kind, mode = "relation", "AccessExclusiveLock"
-			}
-			if err := lock(kind, mode, !a.Wait.Object, "database", databases[a.Database], "relation", a.Wait.Table); err != nil {
-				return err
-			}
+		switch db := databases[a.Database]; {
+		case a.Wants != nil:
+			err = lock("relation", cmp.Or(a.Wants.Mode, "AccessExclusiveLock"), false, "database", db, "relation", a.Wants.ID, "waitstart", a.Wants.Since)
+		case a.Wait.Table != 0:
+			err = lock("tuple", "ExclusiveLock", true, "database", db, "relation", a.Wait.Table)
+		}
+		if err != nil {
+			return err
 		}
 		for _, id := range a.Wait.BlockedBy {
 			if err := lock("transactionid", "ShareLock", false, "transactionid", xid(id), "waitstart", a.Wait.Since); err != nil {

@@ -1,7 +1,7 @@
 package pgcatalog
 
 import (
-	"strings"
+	"net/netip"
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -342,15 +342,17 @@ func pgStatActivity(s *scan) error {
 			row = append(row, "wait_event_type", "Client", "wait_event", "ClientRead")
 		}
 		if a.Wait != nil {
-			row = append(row, "wait_event_type", "Lock", "wait_event", "transactionid")
+			event := "transactionid"
+			if a.Wants != nil {
+				event = "relation"
+			}
+			row = append(row, "wait_event_type", "Lock", "wait_event", event)
 		}
 		if a.Txn != (kv.TxnID{}) {
 			row = append(row, "backend_xid", xid(a.Txn))
 		}
-		if host, _, ok := strings.Cut(a.Client, ":"); ok && host != "" {
-			if addr, err := types.ParseText(869, -1, host, nil); err == nil {
-				row = append(row, "client_addr", addr)
-			}
+		if client, err := netip.ParseAddrPort(a.Client); err == nil {
+			row = append(row, "client_addr", types.NewInet(client.Addr()), "client_port", int(client.Port()))
 		}
 		if err := s.row(row...); err != nil {
 			return err

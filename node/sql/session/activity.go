@@ -92,6 +92,9 @@ func (e *Engine) Sessions() []catalog.SessionInfo {
 		}
 		if v := s.viewActive.Load(); v != nil {
 			info.Holds, info.Wants = v.Holds(), v.Wants()
+			if step := v.Step(); step != nil {
+				info.Txn, info.Holds, info.Wants = step.Txn().ID(), append(info.Holds, step.Holds()...), step.Wants()
+			}
 		}
 		out = append(out, info)
 	}

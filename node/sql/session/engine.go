@@ -300,6 +300,7 @@ func (s *Session) catalogView() *catalog.Collection {
 		s.viewActive.Store(s.view)
 		s.limitWaits(s.view)
 		s.view.ReadersGoOn(s.onlyReads)
+		s.view.NameWaits(func() string { return lockModeNames[s.lockMode()] })
 		s.view.MoreFollows(s.moreFollows)
 	}
 	s.view.SetReader(s.tx.readOnly)

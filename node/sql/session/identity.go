@@ -114,7 +114,8 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 		}
 		x := &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
 			ChangeSettings: changeStoredSettings}
-		return x.Execute(ctx, st.Node)
+		defer s.opens(st)()
+		return x.Execute(s.catalogView().WithSteps(ctx), st.Node)
 	}
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -16,10 +17,15 @@ import (
 // PostgreSQL's lock modes, as LockStmt.Mode has them.
 const (
 	accessShare          = 1
+	rowShare             = 2
 	rowExclusive         = 3
 	shareUpdateExclusive = 4
+	share                = 5
 	accessExclusive      = 8
 )
+
+var lockModeNames = [...]string{accessShare: "AccessShareLock", "RowShareLock", "RowExclusiveLock", "ShareUpdateExclusiveLock",
+	"ShareLock", "ShareRowExclusiveLock", "ExclusiveLock", "AccessExclusiveLock"}
 
 // noWait is how long LOCK TABLE ... NOWAIT takes at most: all nodes must agree.
 const noWait = 500 * time.Millisecond
@@ -119,6 +125,28 @@ func (s *Session) onlyReads() bool {
 		reads = reads && n.GetLockingClause() == nil && n.GetInsertStmt() == nil && n.GetUpdateStmt() == nil && n.GetDeleteStmt() == nil
 	})
 	return reads
+}
+
+// lockMode returns the mode in which PostgreSQL locks the target of this kind of statement. Only pg_locks uses it.
+func (s *Session) lockMode() int32 {
+	if s.opening == nil {
+		return rowExclusive // a running statement waits for a sequence, or for the table of a foreign key
+	}
+	switch n := s.opening.Node; {
+	case n.GetLockStmt() != nil:
+		return n.GetLockStmt().Mode
+	case s.onlyReads():
+		return accessShare
+	case n.GetSelectStmt() != nil:
+		return rowShare
+	case n.GetIndexStmt().GetConcurrent(), n.GetDropStmt().GetConcurrent(), n.GetVacuumStmt() != nil:
+		return shareUpdateExclusive
+	case n.GetIndexStmt() != nil:
+		return share
+	case ddl.Handles(n):
+		return accessExclusive
+	}
+	return rowExclusive
 }
 
 // opens says which statement is planned or opened until done is called.

@@ -45,6 +45,9 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		}
 		return be.AppendUint64(dst, d.bits), nil
 	case KindString:
+		if oid == OIDInet {
+			return appendInetBinary(dst, d)
+		}
 		if oid == OIDChar && d.bits == 0 {
 			return append(dst, 0), nil
 		}
