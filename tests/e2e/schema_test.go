@@ -26,6 +26,8 @@ func TestSchemaChangeOfALostNode(t *testing.T) {
 	_, err = conn.Exec(ctx, "INSERT INTO changed VALUES (0, 0)")
 	require.NoError(t, err)
 	t.Logf("the table that the lost node had locked could be written after %s", time.Since(start).Round(10*time.Millisecond))
+	// These lock their table, so they wait until the lost node's schema lease has expired.
+	c.Exec(t, via, "CREATE TABLE spare (id serial)", "TRUNCATE spare", "ALTER TABLE spare RENAME TO unused", "DROP TABLE unused")
 
 	c.Zone(t, "heal", victim)
 	c.AwaitHealthy(t, via, 2*time.Minute)

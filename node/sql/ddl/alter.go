@@ -413,7 +413,7 @@ func (a *alteration) addKey(ctx context.Context, c *ast.Constraint, cols []strin
 
 // finish does what the commands asked of the rows and stores the table.
 func (a *alteration) finish(ctx context.Context) error {
-	x, cat := a.x, a.x.Session.Catalog()
+	cat := a.x.Session.Catalog()
 	if err := a.recheck(ctx); err != nil {
 		return err
 	}
@@ -434,11 +434,21 @@ func (a *alteration) finish(ctx context.Context) error {
 		return err
 	}
 	for _, d := range a.drops {
-		if err := x.dropOwned(ctx, d.seq, "column "+d.column+" of table "+t.Name, d.cascade, nil); err != nil {
+		if err := a.dropSequence(ctx, d.seq, d.column, d.cascade); err != nil {
 			return err
 		}
 	}
 	return a.enterNames(ctx)
+}
+
+// dropSequence drops a sequence that a column owned.
+func (a *alteration) dropSequence(ctx context.Context, seq *catalog.Sequence, column string, cascade bool) error {
+	cat := a.x.Session.Catalog()
+	defer cat.Txn().Latest()() // see Executor.drop
+	if err := cat.Lock(ctx, seq.ID); err != nil {
+		return err
+	}
+	return a.x.dropOwned(ctx, seq, "column "+column+" of table "+a.t.Name, cascade, nil)
 }
 
 // namesAreFree looks before the rows are rewritten whether that can be for nothing.

@@ -17,6 +17,11 @@ import (
 
 func (x *Executor) drop(ctx context.Context, s *ast.DropStmt) error {
 	cascade := s.Behavior == ast.DropBehavior_DROP_CASCADE
+	if s.RemoveType != ast.ObjectType_OBJECT_INDEX {
+		// DROP locks what it depends on, so it reads the present, as it does in a block. A serializable scan of
+		// the catalog would conflict with the statement's own locks: each of them publishes a version.
+		defer x.Session.Catalog().Txn().Latest()()
+	}
 	switch s.RemoveType {
 	case ast.ObjectType_OBJECT_SCHEMA:
 		for _, o := range s.Objects {
@@ -87,6 +92,10 @@ func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt, cascade b
 			return pgerror.New(code, "%s %q does not exist", word, name)
 		}
 		if err := rightKind(rel, s.RemoveType, name, word); err != nil {
+			return err
+		}
+		// Lock before the next name is resolved: that uses the next relation, and others would wait for it.
+		if err := x.lockForDrop(ctx, rel); err != nil {
 			return err
 		}
 		found = append(found, rel)
@@ -174,7 +183,7 @@ func (x *Executor) mayDrop(ctx context.Context, d catalog.Descriptor) error {
 	return nil
 }
 
-// dropRelation drops one relation. together holds what the same statement drops.
+// dropRelation drops one relation, after lockForDrop. together holds what the same statement drops.
 func (x *Executor) dropRelation(ctx context.Context, r *catalog.Relation, s *ast.DropStmt, together map[catalog.ID]bool) error {
 	cat, cascade := x.Session.Catalog(), s.Behavior == ast.DropBehavior_DROP_CASCADE
 	switch {
@@ -189,14 +198,8 @@ func (x *Executor) dropRelation(ctx context.Context, r *catalog.Relation, s *ast
 		}
 		return x.dropIndex(ctx, t, r.Index.ID, len(together) == 1, s.Concurrent)
 	case r.Sequence != nil:
-		if err := x.mayDrop(ctx, r.Sequence); err != nil {
-			return err
-		}
 		return x.dropSequence(ctx, r.Sequence, cascade, together)
 	case r.Table != nil:
-		if err := x.mayDrop(ctx, r.Table); err != nil {
-			return err
-		}
 		return x.dropTable(ctx, r.Table, cascade, together)
 	}
 	return pgerror.New(pgerrcode.FeatureNotSupported, "views are not supported yet")
@@ -249,13 +252,9 @@ func inNeed(what string, s *catalog.Sequence, deps []dependent) error {
 }
 
 func (x *Executor) clearDefault(ctx context.Context, d dependent) error {
-	m, err := x.Session.Catalog().Mutable(ctx, d.table.ID)
+	t, err := x.lockedTable(ctx, d.table, true)
 	if err != nil {
 		return err
-	}
-	t, ok := m.(*catalog.Table)
-	if !ok {
-		return nil
 	}
 	if c := t.ColumnByID(d.column); c != nil {
 		c.Default = ""
@@ -335,6 +334,9 @@ func (x *Executor) dropSchema(ctx context.Context, name string, missingOK, casca
 		return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop schema %s because other objects depend on it", name).
 			WithDetail("%s", strings.Join(lines, "\n")).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
 	}
+	if err := x.lockMembers(ctx, members); err != nil {
+		return err
+	}
 	switch len(members) {
 	case 0:
 	case 1:
@@ -371,13 +373,16 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 		if err := cat.CheckPrivilege(ctx, x.Session.User().ID, t, catalog.PrivTruncate); err != nil {
 			return err
 		}
+		if t, err = lockRelation(ctx, cat, t); err != nil {
+			return err
+		}
 		var seqs []*catalog.Sequence
 		if s.RestartSeqs {
 			if seqs, err = x.ownedSequences(ctx, t, 0); err != nil {
 				return err
 			}
 		}
-		if err := x.truncateTable(ctx, t, x.Session.InBlock() || len(seqs) > 0); err != nil {
+		if err := x.truncateTable(ctx, t); err != nil {
 			return err
 		}
 		for _, seq := range seqs {
@@ -389,28 +394,11 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 	return nil
 }
 
-// truncateTable empties a table: a small one by deleting its rows in the transaction, a
-// large one by taking it for itself and giving its indexes new storage. While a disk is nearly full, every
-// one gets that: deleted rows take more space until their old versions are collected.
-//
-// exclusive takes the rows of a small one first: then what others have written goes, and nobody writes until the
-// transaction ends. A TRUNCATE that is its whole transaction can do without. It is serializable, and runs again after
-// a conflict.
-func (x *Executor) truncateTable(ctx context.Context, t *catalog.Table, exclusive bool) error {
+// truncateTable empties a locked table: a small one by deleting its rows in the transaction, a large one by
+// giving its indexes new storage. While a disk is nearly full, every table gets new storage: deleted rows take
+// more space until their old versions are collected.
+func (x *Executor) truncateTable(ctx context.Context, t *catalog.Table) error {
 	cat := x.Session.Catalog()
-	if exclusive {
-		if err := cat.LockRows(ctx, t.ID); err != nil {
-			return err
-		}
-		now, err := cat.Table(ctx, t.ID)
-		if err != nil {
-			return err
-		}
-		if now == nil {
-			return &catalog.RestartError{Reason: "table " + t.Name + " was dropped"}
-		}
-		t = now
-	}
 	if !cat.Created(t.ID) && !cat.Manager().SpaceShort() {
 		_, rest, err := cat.Txn().ScanSome(ctx, t.IndexSpan(&t.Primary), truncateByDelete, truncateBytes)
 		if err != nil {

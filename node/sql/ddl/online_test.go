@@ -262,7 +262,8 @@ func TestVersionsPerSchemaChange(t *testing.T) {
 		{"alter table t add column d int, add column e int not null default 7", 100, 2},
 		{"alter table t alter b set default 1", 100, 1},
 		{"alter table t alter b set not null", 100, 2},
-		{"alter table t rename b to d", 100, 1},
+		{"alter table t rename b to d", 100, 2},
+		{"truncate t", 100, 2},
 		{"alter table t drop column b", 100, 2},
 	} {
 		t.Run(fmt.Sprintf("%s, %d rows", c.sql, c.rows), func(t *testing.T) {

@@ -101,8 +101,8 @@ func (x *Executor) renameTo(ctx context.Context, d catalog.Descriptor, to, code,
 	if err := cat.CheckOwner(ctx, x.Session.User().ID, d); err != nil {
 		return err
 	}
-	if t, ok := d.(*catalog.Table); ok && x.Session.InBlock() {
-		if err := cat.Lock(ctx, t.ID); err != nil {
+	if d.Kind() == catalog.KindTable || d.Kind() == catalog.KindSequence {
+		if _, err := lockRelation(ctx, cat, d); err != nil {
 			return err
 		}
 	}
@@ -165,7 +165,7 @@ func (x *Executor) renameColumn(ctx context.Context, s *ast.RenameStmt, to strin
 	if rel.Table == nil || rel.Index != nil {
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a table", s.Relation.Relname)
 	}
-	m, err := x.mutableTable(ctx, rel.Table, x.Session.InBlock())
+	m, err := x.mutableTable(ctx, rel.Table, true)
 	if err != nil {
 		return err
 	}
@@ -378,7 +378,7 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 	if rel.Table.Schema == id {
 		return nil
 	}
-	t, err := x.mutableTable(ctx, rel.Table, x.Session.InBlock())
+	t, err := x.mutableTable(ctx, rel.Table, true)
 	if err != nil {
 		return err
 	}
@@ -398,6 +398,9 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 func (x *Executor) moveTo(ctx context.Context, d catalog.Descriptor, schema catalog.ID) error {
 	cat := x.Session.Catalog()
 	if err := cat.CheckOwner(ctx, x.Session.User().ID, d); err != nil {
+		return err
+	}
+	if _, err := lockRelation(ctx, cat, d); err != nil {
 		return err
 	}
 	m, err := cat.Mutable(ctx, d.Head().ID)

@@ -29,8 +29,8 @@ const (
 	rewriteOverhead = 256
 	// rewriteWorkers is how many of them run at a time.
 	rewriteWorkers = 4
-	// truncateByDelete and truncateBytes are up to how many rows TRUNCATE deletes one by one: then it needs
-	// no exclusive use of the table.
+	// truncateByDelete and truncateBytes are up to how many rows TRUNCATE deletes one by one: then the
+	// table keeps its storage.
 	truncateByDelete = 10000
 	truncateBytes    = 4 << 20
 )

@@ -243,12 +243,6 @@ func (x *Executor) dropDatabase(ctx context.Context, s *ast.DropdbStmt) error {
 // dropDescriptor drops an object, its comments and its names.
 func (x *Executor) dropDescriptor(ctx context.Context, d catalog.Descriptor) error {
 	cat := x.Session.Catalog()
-	if _, ok := d.(*catalog.Table); ok && x.Session.InBlock() {
-		// The block may have copied the rows, and may give the name to the copy: nobody adds any.
-		if err := cat.LockRows(ctx, d.Head().ID); err != nil {
-			return err
-		}
-	}
 	m, err := cat.Mutable(ctx, d.Head().ID)
 	if err != nil || m == nil {
 		return err

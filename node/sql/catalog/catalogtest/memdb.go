@@ -373,8 +373,20 @@ func (t *Txn) WithoutWrites() func() {
 // LaidIntents implements catalog.Txn.
 func (t *Txn) LaidIntents() bool { return false }
 
-// Latest implements catalog.Txn. The levels differ in Step only.
-func (t *Txn) Latest() func() { return func() {} }
+// Latest implements catalog.Txn. As in package txn, the old snapshot returns only if something was read at it.
+func (t *Txn) Latest() func() {
+	if t.iso == kv.ReadCommitted {
+		return func() {}
+	}
+	iso, ts, reads := t.iso, t.ts, t.reads
+	t.iso, t.ts = kv.ReadCommitted, t.db.Now()
+	return func() {
+		t.iso, t.reads = iso, reads
+		if len(reads) > 0 {
+			t.ts = ts
+		}
+	}
+}
 
 // Step implements catalog.Txn.
 func (t *Txn) Step() {

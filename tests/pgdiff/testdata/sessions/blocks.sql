@@ -79,6 +79,7 @@ b INSERT INTO t$ VALUES (3, 1)
 b INSERT INTO t$ VALUES (4, 4)
 
 -- The table is replaced by another one of its name.
+-- differs at READ COMMITTED: a plain SELECT does not keep the table, so DROP goes first and the reader waits
 a CREATE TABLE t$ (id int PRIMARY KEY, v int)
 a INSERT INTO t$ VALUES (1, 1)
 b BEGIN %

@@ -1,4 +1,4 @@
--- Schema retry: a table is dropped while DROP TABLE waits for another one. Earlier statements keep their effects.
+-- A table is dropped while DROP TABLE waits for another one. Earlier statements keep their effects.
 a CREATE TABLE kept$ (n int); CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
 c BEGIN
 c INSERT INTO busy$ VALUES (1)
@@ -13,7 +13,7 @@ a COMMIT
 b SELECT * FROM kept$
 b SELECT * FROM busy$
 
--- Schema retry: the table is missing at the second try. The client's savepoint still works.
+-- The table is missing after the wait. The client's savepoint still works.
 a CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
 c BEGIN
 c INSERT INTO busy$ VALUES (1)
@@ -28,7 +28,7 @@ a ROLLBACK TO s
 a COMMIT
 b SELECT * FROM busy$
 
--- Schema retry: the name means another table now. The old one is free, and earlier locks stay.
+-- The name means another table after the wait. The old one is free, and earlier locks stay.
 a CREATE TABLE kept$ (n int); CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int); INSERT INTO t$ VALUES (1)
 c BEGIN
 c INSERT INTO busy$ VALUES (1)
@@ -78,18 +78,19 @@ b INSERT INTO t$ DEFAULT VALUES RETURNING n
 b SELECT count(*) FROM pg_class WHERE relname IN ('busy$', 't$') AND relacl IS NOT NULL
 
 -- Schema retry: the block does not wait for a lock that its own first try took.
-a CREATE TABLE busy$ (n int); CREATE TABLE t$ (n int)
+a CREATE TABLE busy$ (n int); CREATE SCHEMA s$; CREATE TABLE s$.t (n int)
 c BEGIN
 c GRANT INSERT ON busy$ TO PUBLIC
 a BEGIN
 a SELECT 1
-a& GRANT SELECT ON busy$, t$ TO PUBLIC
-b& ALTER TABLE t$ RENAME TO old$
+a& GRANT SELECT ON busy$, s$.t TO PUBLIC
+b& ALTER TABLE s$.t ALTER n SET DEFAULT 7
 b
-b CREATE TABLE t$ (n int)
+b ALTER SCHEMA s$ RENAME TO old$
+b CREATE SCHEMA s$; CREATE TABLE s$.t (n int)
 c ROLLBACK
 a
-a ALTER TABLE old$ ADD COLUMN w int
+a ALTER TABLE old$.t ADD COLUMN w int
 a COMMIT
 
 -- Schema retry: there is none if an earlier statement wrote under the old definition.

@@ -260,7 +260,6 @@ b ALTER TABLE t$ ADD COLUMN w int
 a COMMIT
 
 -- TRUNCATE and DROP in a block, taken back.
--- differs: others read a table until its DROP is committed
 a CREATE TABLE t$ (id int PRIMARY KEY, v int)
 a INSERT INTO t$ VALUES (1, 1)
 a BEGIN %
