@@ -249,6 +249,9 @@ func (m *Manager) tryLock(ctx context.Context, c *Collection, id ID, readers boo
 			if own == 0 {
 				m.end(got.holder)
 			}
+			if ctx.Err() != nil {
+				return got, ctx.Err() // there is nothing to undo, and unlockAgain would wait for the same key
+			}
 			if err := c.meet(ctx, descriptorKey(id)); err != nil {
 				return got, err
 			}
@@ -301,7 +304,7 @@ func (m *Manager) drain(ctx context.Context, c *Collection, id ID, readers bool,
 
 // publish writes a version of a descriptor in a transaction of its own, if the stored one
 // is still the one that committed at since. It commits at or after notBefore. If others lock the descriptor for as
-// long as wait (0: no limit), it fails with errKeyLocked, and nothing has changed.
+// long as wait (0: no limit) or until ctx ends, it fails with errKeyLocked, and nothing has changed.
 func (m *Manager) publish(ctx context.Context, d Descriptor, since, notBefore hlc.Timestamp, version uint64, wait time.Duration) (ok bool, err error) {
 	h := d.Head()
 	h.DefinedAt = h.validFrom(since)
@@ -343,14 +346,14 @@ var errKeyLocked = errors.New("schema lock: another transaction changes the obje
 
 // lockWithin reads a key and locks it, if that takes no longer than wait; 0: no limit.
 func lockWithin(ctx context.Context, t Txn, key keys.Key, wait time.Duration) (kv.GetResponse, error) {
-	if wait == 0 {
-		return t.Get(ctx, key, true)
+	if wait > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, wait)
+		defer cancel()
 	}
-	limited, cancel := context.WithTimeout(ctx, wait)
-	defer cancel()
-	r, err := t.Get(limited, key, true)
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		err = errKeyLocked
+	r, err := t.Get(ctx, key, true)
+	if err != nil && ctx.Err() != nil {
+		err = errors.Join(errKeyLocked, ctx.Err())
 	}
 	return r, err
 }
