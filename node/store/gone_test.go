@@ -252,7 +252,8 @@ func TestMissingMetaRecordIsNoMerge(t *testing.T) {
 			behind.ep.HandleInline(m, func(_ keys.NodeID, _ []byte, reply raftnet.Replier) { reply.Reply(nil, raftnet.ErrClosed) })
 		}
 		require.NoError(t, l.splitAt(t.Context(), tkey(5)))
-		c.eventually(time.Minute, func() bool { return !r.hasLeader() })
+		// Raft looks every one to two timeouts whether the last contact is older than one.
+		c.eventually(3*raftnet.RaftConfig("").HeartbeatTimeout+time.Second, func() bool { return !r.hasLeader() })
 		time.Sleep(time.Minute) // nobody has anything to write to meta any more
 		_, err := sendOne[*kv.PutResponse](t.Context(), l.sender, &kv.PutRequest{Key: keys.Meta(tkey(5)), Delete: true})
 		require.NoError(t, err)
