@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -154,13 +155,13 @@ func (f *fsm) applySegment(logs []*raft.Log, responses []any) int {
 	defer b.Close()
 	a := application{f: f, b: b}
 	f.mu.Lock()
-	if f.st.Merged { // nothing is applied any more: its state is gone (S20)
+	if f.st.Merged || f.removed() { // nothing is applied any more (S20)
 		f.mu.Unlock()
 		clear(responses)
 		return len(logs)
 	}
 	n := 0
-	for n < len(logs) && len(a.digests) == 0 && f.bad == nil {
+	for n < len(logs) && len(a.digests) == 0 && f.bad == nil && !f.removed() {
 		l := logs[n]
 		if l.Index > f.st.Applied.Index { // S17: the others are in the state already
 			out, err := a.entry(l)
@@ -196,6 +197,14 @@ func (f *fsm) applySegment(logs []*raft.Log, responses []any) int {
 	f.mu.Unlock()
 	a.report(gc)
 	return n
+}
+
+// removed reports whether the replica has applied its own removal. Raft may still send it later entries. It must
+// not apply them: a merge waits only for members, so the right side need not be frozen on this node (S20).
+// REQUIRES: f.mu is held; a member's state always names it (see newestFor).
+func (f *fsm) removed() bool {
+	servers := f.st.Config.Servers
+	return f.alone == nil && len(servers) > 0 && !slices.ContainsFunc(servers, func(sv raft.Server) bool { return sv.ID == f.self })
 }
 
 // fail stops the replica: going on would apply over a hole. REQUIRES: f.mu is held.

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/hlc"
@@ -71,6 +72,31 @@ func TestMergesThatDoNotFit(t *testing.T) {
 		}
 		c.close()
 	})
+}
+
+// Raft may send a removed replica entries from after its removal. A merge among them has not waited for its node,
+// so the right side is not frozen there (S20).
+func TestRemovedReplicaAppliesNoMerge(t *testing.T) {
+	e, err := storage.OpenState(storage.Options{Dir: "/state", FS: storage.MemFS(), Small: true, OnFatal: func(err error) { t.Error(err) }})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, e.Close()) }()
+	desc := kv.RangeDescriptor{RangeID: 7, Start: keys.Key("a"), End: keys.Key("m"), Generation: 1, NextReplicaID: 3,
+		Replicas: []kv.ReplicaDescriptor{{Node: 1, Replica: 1, Type: kv.Voter}, {Node: 2, Replica: 2, Type: kv.Voter}}}
+	require.NoError(t, e.ApplyRepr(nil, func(w storage.Writer) error { return WriteInitialState(w, &desc, hlc.Timestamp{}, hlc.Timestamp{}) }))
+	merged := desc.Clone()
+	merged.Replicas, merged.End, merged.Generation = merged.Replicas[1:], keys.Key("z"), 2
+	merge := &raftcmd.Command{Term: 2, Merge: &raftcmd.MergeTrigger{Attempt: raftcmd.ID{7}, Merged: merged, LeftGeneration: 1, Right: 9}}
+	logs := []*raft.Log{
+		{Index: 100, Term: 2, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(Configuration(&merged))},
+		{Index: 101, Term: 2, Type: raft.LogCommand, Data: raftcmd.AppendToEntry([]byte{merge.EntryVersion()}, merge.Encode())},
+	}
+	for _, when := range []string{"at first", "after a restart"} {
+		f := &fsm{state: e, self: Configuration(&desc).Servers[0].ID, fatal: func(error) {}}
+		require.NoError(t, f.load(e, desc.RangeID))
+		f.ApplyBatch(logs)
+		require.NoError(t, f.bad, when)
+		require.EqualValues(t, 100, f.st.Applied.Index, when)
+	}
 }
 
 // A recovery applies the merges in the log's end if the plan has the range that far, and only then: else what they
