@@ -289,8 +289,9 @@ type (
 	//   Check=false: blind write.
 	//   Check=true:  the newest committed version of the key must be the one at Seen (zero:
 	//                there is none); otherwise RetryError{Reason: RetryLockLost}.
-	//   MustBeAbsent: a live value is a ConditionFailedError (SQLSTATE 23505), whatever its
-	//                timestamp; a tombstone must be at or below Seen, or collected.
+	//   MustBeAbsent: a live value is a ConditionFailedError (SQLSTATE 23505), and the version
+	//                at Seen may be collected. A version above Seen is still a RetryError. A writer
+	//                that has not read the key passes hlc.MaxTimestamp.
 	Condition struct {
 		Check        bool
 		MustBeAbsent bool

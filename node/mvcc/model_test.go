@@ -202,10 +202,10 @@ func (w *world) modelPut(key string, ts hlc.Timestamp, wr write, o PutOptions) s
 		case seen != nil && o.Cond.MustBeAbsent && !seen.tombstone:
 			return "exists " + string(seen.value)
 		case seen != nil:
-		case o.Cond.MustBeAbsent && !newest.IsEmpty() && !committed.tombstone:
-			return "exists " + string(committed.value)
 		case o.Cond.Seen.Less(newest), !o.Cond.MustBeAbsent && newest.Less(o.Cond.Seen):
 			return "retry"
+		case o.Cond.MustBeAbsent && !newest.IsEmpty() && !committed.tombstone:
+			return "exists " + string(committed.value)
 		}
 	}
 	if !own && ts.LessEq(newest) {

@@ -175,11 +175,11 @@ func (p *putter) condition() error {
 	switch {
 	case !c.Check:
 		return nil
-	case c.MustBeAbsent && p.newestLive:
-		return &kv.ConditionFailedError{Key: p.key.Clone(), Actual: p.newestValue}
 	case c.Seen.Less(p.newest):
 		return &kv.RetryError{Reason: kv.RetryLockLost,
 			Detail: fmt.Sprintf("key %s has a version at %s, newer than the one seen at %s", p.key, p.newest, c.Seen)}
+	case c.MustBeAbsent && p.newestLive:
+		return &kv.ConditionFailedError{Key: p.key.Clone(), Actual: p.newestValue}
 	case !c.MustBeAbsent && p.newest.Less(c.Seen):
 		// Garbage collection removes the newest version only if that is a tombstone. So the one
 		// seen was deleted since, or was a tombstone itself; a new read tells which.

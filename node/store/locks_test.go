@@ -603,3 +603,32 @@ func lockShowsWrite(t *testing.T, record, skip bool, before time.Duration) {
 	require.Equal(t, "1", <-seen)
 	require.NoError(t, next.Commit(t.Context()))
 }
+
+// An INSERT has locked its key and succeeded. If the lock is lost and another transaction takes the key, the commit
+// asks for a retry: it is too late to report a duplicate.
+func TestLostLockOfAnInsertIsNoDuplicate(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newLockBed(t)
+		defer b.close()
+		b.away(tkey(0))
+		insert := func(iso kv.Isolation) *txn.Txn {
+			tx, key := b.begin(iso), tkey(int(iso))
+			row, err := b.lock(tx, key, kv.WaitBlock)
+			require.NoError(t, err)
+			require.NoError(t, tx.Put(t.Context(), key, []byte("v"), kv.Condition{Check: true, MustBeAbsent: true, Seen: row.Version}))
+			return tx
+		}
+		open := map[string]*txn.Txn{}
+		for level, iso := range levels {
+			open[level] = insert(iso)
+		}
+		first(b.holder(tkey(0))).kill()
+		for level, iso := range levels {
+			require.NoError(t, insert(iso).Commit(t.Context()), level)
+			err := open[level].Commit(t.Context())
+			require.True(t, txn.IsRetryable(err), "%s: %v", level, err)
+			require.NoError(t, open[level].Rollback(t.Context()))
+		}
+	})
+}

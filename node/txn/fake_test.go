@@ -559,10 +559,10 @@ func (e *fakeEval) put(r *kv.PutRequest) error {
 	own := in != nil && in.meta.Epoch == e.txn.Epoch
 	if r.Cond.Check && !own {
 		switch {
-		case r.Cond.MustBeAbsent && n.value != nil:
-			return &kv.ConditionFailedError{Key: r.Key, Actual: n.value}
 		case r.Cond.Seen.Less(n.ts):
 			return &kv.RetryError{Reason: kv.RetryLockLost, Detail: k}
+		case r.Cond.MustBeAbsent && n.value != nil:
+			return &kv.ConditionFailedError{Key: r.Key, Actual: n.value}
 		}
 	}
 	if e.txn.WriteTimestamp.LessEq(n.ts) {

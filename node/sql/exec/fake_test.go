@@ -178,11 +178,11 @@ func (f *fakeTxn) check(key keys.Key, c kv.Condition) error {
 		return nil
 	}
 	r, ok := f.rows[string(key)]
-	if c.MustBeAbsent && ok {
-		return &kv.ConditionFailedError{Key: key, Actual: r.value}
-	}
 	if c.Check && ok && c.Seen.Less(r.at) {
 		return &kv.RetryError{Reason: kv.RetryLockLost}
+	}
+	if c.MustBeAbsent && ok {
+		return &kv.ConditionFailedError{Key: key, Actual: r.value}
 	}
 	return nil
 }
