@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -361,17 +362,18 @@ func TestSchemaLocksDeadlock(t *testing.T) {
 				}
 				start := time.Now()
 				errs := make(chan error, 2)
+				var sessions sync.WaitGroup
 				for i := range 2 {
-					go func() {
+					sessions.Go(func() {
 						var err error
 						if other := ids[1-i]; how == "locked and used" && i == 0 {
 							_, err = cols[i].Table(t.Context(), other)
 						} else {
 							err = cols[i].Lock(t.Context(), other)
 						}
+						errs <- err // before the other one can go on
 						cols[i].Finish(t.Context(), false)
-						errs <- err
-					}()
+					})
 				}
 				first := <-errs
 				var pe *pgerror.Error
@@ -382,6 +384,7 @@ func TestSchemaLocksDeadlock(t *testing.T) {
 				if err := <-errs; !catalog.IsRestart(err) { // in a newer snapshot it goes on
 					require.NoError(t, err)
 				}
+				sessions.Wait()
 				// A wait that is no deadlock is none.
 				require.NoError(t, c.run(t.Context(), 0, func(ctx context.Context, o *catalog.Collection) error {
 					_, err := o.Table(ctx, ids[1])

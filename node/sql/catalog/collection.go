@@ -540,7 +540,7 @@ func (c *Collection) Finish(ctx context.Context, committed bool) {
 		c.m.Nudge()
 	default:
 		c.m.announce(ctx)
-		c.m.waitForSeen(ctx, c.m.seenTimestamp(), noticeLimit)
+		c.m.waitForSeen(ctx, c.m.lastPublished(), noticeLimit)
 	}
 	if cleanup {
 		c.m.collectSoon()
@@ -551,8 +551,10 @@ func (c *Collection) Finish(ctx context.Context, committed bool) {
 // so that the client's next statement on another node finds it.
 const noticeLimit = time.Second
 
-func (m *Manager) seenTimestamp() hlc.Timestamp {
+// lastPublished returns the commit timestamp of the newest schema change that this node knows. The time at which
+// it noticed would not do: a node that noticed sooner has no reason to write its record again.
+func (m *Manager) lastPublished() hlc.Timestamp {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.seen
+	return m.published
 }

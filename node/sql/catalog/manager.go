@@ -59,7 +59,7 @@ type Manager struct {
 	mu         sync.Mutex
 	lease      *lease // nil before the first registration
 	generation uint64
-	seen       hlc.Timestamp
+	published  hlc.Timestamp // when generation was committed
 	changedAt  hlc.Timestamp // when this node noticed the last change of the catalog, or later
 	changes    atomic.Uint64 // how many times it did; see noticed
 	epoch      uint64        // raised when cached versions are replaced; guards loads
@@ -235,10 +235,11 @@ func decodeGeneration(r kv.GetResponse) (uint64, error) {
 func (m *Manager) register(ctx context.Context) error {
 	l := &lease{session: rand.Uint64() | 1}
 	var generation uint64
+	var stored kv.GetResponse
 	var seen hlc.Timestamp
 	err := m.cfg.DB.Run(ctx, "schema lease registration", func(ctx context.Context, t Txn) error {
 		var err error
-		if generation, _, err = readGeneration(ctx, t, false); err != nil {
+		if generation, stored, err = readGeneration(ctx, t, false); err != nil {
 			return err
 		}
 		old, err := t.Scan(ctx, nodeLeaseSpan(m.cfg.Node), 0)
@@ -264,7 +265,7 @@ func (m *Manager) register(ctx context.Context) error {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.lease, m.generation, m.seen = l, generation, seen
+	m.lease, m.generation, m.published = l, generation, stored.Version
 	m.noticed(seen)
 	m.epoch++
 	clear(m.cache)
@@ -290,7 +291,7 @@ func (m *Manager) renew(ctx context.Context, l *lease, due bool) error {
 	for i := range uint64(newChanges) {
 		ks = append(ks, changeKey(from+1+i))
 	}
-	var expiry, seen hlc.Timestamp
+	var expiry, seen, published hlc.Timestamp
 	var hs []held
 	var generation uint64
 	errLost, errSame := errors.New("schema lease record is gone"), errors.New("nothing has changed")
@@ -314,7 +315,7 @@ func (m *Manager) renew(ctx context.Context, l *lease, due bool) error {
 		if err != nil {
 			return err
 		}
-		seen = t.ReadTimestamp()
+		seen, published = t.ReadTimestamp(), got[1].Version
 		hs = m.install(fresh, all)
 		if generation != from {
 			m.changes.Add(1) // before others learn that this node has seen the change
@@ -339,11 +340,12 @@ func (m *Manager) renew(ctx context.Context, l *lease, due bool) error {
 		if generation != from {
 			m.noticed(seen)
 		}
-		m.generation, m.seen, m.lastHeld = generation, seen, hs
+		m.generation, m.published, m.lastHeld = generation, published, hs
 		m.dirty = false
 		for _, h := range hs {
-			if m.used[h] == 0 {
+			if m.used[h] == 0 { // released during the renewal, when unuse did not know it as held
 				m.dirty = true
+				m.Nudge()
 			}
 		}
 	}
