@@ -103,7 +103,7 @@ func connect(t testing.TB, dsn string) *pgx.Conn {
 func mustExec(t testing.TB, c *pgx.Conn, query string) {
 	t.Helper()
 	_, err := c.Exec(sqlContext(t), query, pgx.QueryExecModeSimpleProtocol)
-	require.NoError(t, err, query)
+	require.NoError(t, err, "%s: %#v", query, err) // with the detail, which has the cause of a 40001
 }
 
 func requireCode(t testing.TB, code string, err error) {
