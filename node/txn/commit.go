@@ -207,7 +207,7 @@ func (t *Txn) prepareTimestamp(ctx context.Context) error {
 		if t.db.has(PlantNoCommitWait) {
 			now = now.Add(plantedAhead)
 		}
-		if t.deadline.IsEmpty() || now.Less(t.deadline) {
+		if deadline := t.deadline(); deadline.IsEmpty() || now.Less(deadline) {
 			if t.txn.Isolation == kv.Serializable {
 				if err := t.moveTo(ctx, now.Max(t.txn.WriteTimestamp)); err != nil {
 					return err
@@ -217,9 +217,14 @@ func (t *Txn) prepareTimestamp(ctx context.Context) error {
 			}
 		}
 	}
-	if !t.deadline.IsEmpty() && !t.txn.WriteTimestamp.Less(t.deadline) {
+	return t.checkDeadline(ctx)
+}
+
+// checkDeadline fails a commit that the range of the record would refuse as too late.
+func (t *Txn) checkDeadline(ctx context.Context) error {
+	if deadline := t.deadline(); !deadline.IsEmpty() && !t.txn.WriteTimestamp.Less(deadline) {
 		return t.fail(ctx, &kv.RetryError{Reason: kv.RetryCommitDeadline, Detail: fmt.Sprintf(
-			"the commit timestamp %s is not below the deadline %s", t.txn.WriteTimestamp, t.deadline)})
+			"the commit timestamp %s is not below the deadline %s", t.txn.WriteTimestamp, deadline)})
 	}
 	return nil
 }
@@ -299,7 +304,7 @@ func (t *Txn) commitOnePhase(ctx context.Context, plan *commitPlan) (hlc.Timesta
 	}
 	end := &kv.EndTxnRequest{
 		Commit: true, CanCommitInOnePhase: true, AllReadsHere: plan.allReadsHere, NoRecord: fresh, ReadSpans: plan.readSpans,
-		LockSpans: t.locksAnd(plan.reqs), Deadline: t.deadline, Locks: t.granted,
+		LockSpans: t.locksAnd(plan.reqs), Deadline: t.deadline(), Locks: t.granted,
 	}
 	br, err := t.sendSealed(ctx, &kv.BatchRequest{Header: kv.Header{Txn: p}, Requests: append(plan.reqs, end)})
 	if err != nil {
@@ -363,9 +368,8 @@ func (t *Txn) commitExplicit(ctx context.Context, reqs []kv.Request) (hlc.Timest
 				return hlc.Timestamp{}, err
 			}
 		}
-		if !t.deadline.IsEmpty() && !t.txn.WriteTimestamp.Less(t.deadline) {
-			return hlc.Timestamp{}, t.fail(ctx, &kv.RetryError{Reason: kv.RetryCommitDeadline, Detail: fmt.Sprintf(
-				"the commit timestamp %s is not below the deadline %s", t.txn.WriteTimestamp, t.deadline)})
+		if err := t.checkDeadline(ctx); err != nil {
+			return hlc.Timestamp{}, err
 		}
 		if err := t.proveLocks(ctx, keys.Span{}); err != nil { // the intents may have taken long
 			return hlc.Timestamp{}, err
@@ -374,7 +378,7 @@ func (t *Txn) commitExplicit(ctx context.Context, reqs []kv.Request) (hlc.Timest
 		p.LastHeartbeat = t.db.clock.Now()
 		br, err := t.sendSealed(ctx, &kv.BatchRequest{
 			Header:   kv.Header{Txn: &p},
-			Requests: []kv.Request{&kv.EndTxnRequest{Commit: true, LockSpans: t.locks.list, Deadline: t.deadline, Locks: t.granted}},
+			Requests: []kv.Request{&kv.EndTxnRequest{Commit: true, LockSpans: t.locks.list, Deadline: t.deadline(), Locks: t.granted}},
 		})
 		if err == nil {
 			resp, ok := br.Responses[0].(*kv.EndTxnResponse)
@@ -465,7 +469,7 @@ func (t *Txn) commitParallel(ctx context.Context, plan *commitPlan) (hlc.Timesta
 	p.LastHeartbeat = t.db.clock.Now()
 	end := &kv.EndTxnRequest{
 		Commit: true, AllReadsHere: allReadsHere, ReadSpans: readSpans,
-		InFlight: inFlight, LockSpans: t.locks.list, Deadline: t.deadline, Locks: t.granted,
+		InFlight: inFlight, LockSpans: t.locks.list, Deadline: t.deadline(), Locks: t.granted,
 	}
 	if t.db.has(PlantForgottenWrite) && len(inFlight) > 1 {
 		end.InFlight = inFlight[:len(inFlight)-1]

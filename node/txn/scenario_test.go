@@ -273,7 +273,8 @@ func (s *scenario) op(t *Txn, w []string) string {
 		return done(t.RollbackTo(ctx, s.saves[w[1]]))
 	case "deadline":
 		dur, _ := time.ParseDuration(w[1])
-		t.SetDeadline(s.clock.Now().Add(dur))
+		deadline := s.clock.Now().Add(dur)
+		t.SetDeadline(func() hlc.Timestamp { return deadline })
 		return "ok"
 	case "commit":
 		return done(t.Commit(ctx))

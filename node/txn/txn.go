@@ -35,7 +35,8 @@ type Txn struct {
 	err   error // after which only Restart and Rollback help
 	// commitTS is valid in state committed.
 	commitTS hlc.Timestamp
-	deadline hlc.Timestamp
+	// deadlineSource is SetDeadline's; nil: there is no deadline.
+	deadlineSource func() hlc.Timestamp
 	// commitWait is LimitCommitWait's; 0: commitLockTimeout for the commit, nothing for what comes before.
 	commitWait time.Duration
 
@@ -135,12 +136,16 @@ func (t *Txn) HoldsLocks() bool { return !t.locks.empty() }
 // Err returns the error after which only Restart (or RestartStatement) and Rollback help.
 func (t *Txn) Err() error { return t.err }
 
-// SetDeadline sets that the commit timestamp must be below ts (S27). The earliest of
-// several deadlines holds.
-func (t *Txn) SetDeadline(ts hlc.Timestamp) {
-	if t.deadline.IsEmpty() || ts.Less(t.deadline) {
-		t.deadline = ts
+// SetDeadline requires a commit timestamp below the result of deadline (S27), until the transaction
+// restarts. Each step of the commit calls it again: a schema lease is renewed while a long commit runs.
+func (t *Txn) SetDeadline(deadline func() hlc.Timestamp) { t.deadlineSource = deadline }
+
+// deadline returns the present deadline of the commit; zero if there is none.
+func (t *Txn) deadline() hlc.Timestamp {
+	if t.deadlineSource == nil {
+		return hlc.Timestamp{}
 	}
+	return t.deadlineSource()
 }
 
 // Step begins a statement: it sees all writes so far and none of its own. Before the first
@@ -435,9 +440,7 @@ func (t *Txn) Restart() {
 	} else {
 		t.txn.Epoch++
 	}
-	if e, ok := t.err.(*kv.RetryError); ok && e.Reason == kv.RetryCommitDeadline {
-		t.deadline = hlc.Timestamp{} // leases are taken anew
-	}
+	t.deadlineSource = nil // the next try takes its own schema leases
 	t.state, t.err, t.commitTS = active, nil, hlc.Timestamp{}
 	t.buf.reset()
 	t.countBuffer()

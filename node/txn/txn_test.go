@@ -9,6 +9,7 @@ import (
 	"sort"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -571,4 +572,41 @@ func (*nullSender) Send(_ context.Context, ba *kv.BatchRequest) (*kv.BatchRespon
 		}
 	}
 	return br, nil
+}
+
+// A commit whose intents take longer than a schema lease lasts goes by the renewed lease.
+func TestDeadlineMovesDuringCommit(t *testing.T) {
+	for _, renewed := range []bool{true, false} {
+		bubble(t, nil, func(t *testing.T, f *fake, db *DB) {
+			const lease = 10 * time.Second
+			ctx, expiry := context.Background(), db.clock.Now().Add(lease)
+			tx := db.NewTxn(Options{Isolation: kv.ReadCommitted})
+			for i := range MaxInFlight + 1 {
+				require.NoError(t, tx.Put(ctx, keys.Key(fmt.Sprintf("k%05d", i)), make([]byte, 1<<10), kv.Condition{}))
+			}
+			tx.SetDeadline(func() hlc.Timestamp { return expiry })
+			var delayed atomic.Bool
+			f.before = func(ba *kv.BatchRequest) error {
+				put, ok := ba.Requests[0].(*kv.PutRequest)
+				if !ok || delayed.Swap(true) {
+					return nil
+				}
+				time.Sleep(lease + time.Second)
+				if renewed {
+					expiry = db.clock.Now().Add(lease)
+				}
+				// A read moves the write past the first expiry.
+				_, err := db.NewTxn(Options{}).Get(ctx, put.Key, ReadOptions{})
+				return err
+			}
+			err := tx.Commit(ctx)
+			if renewed {
+				require.NoError(t, err)
+				return
+			}
+			var retry *kv.RetryError
+			require.ErrorAs(t, err, &retry)
+			require.Equal(t, kv.RetryCommitDeadline, retry.Reason)
+		})
+	}
 }

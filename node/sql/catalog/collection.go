@@ -270,16 +270,6 @@ func noLeaseError(err error) error {
 	return err
 }
 
-func (c *Collection) deadline() hlc.Timestamp {
-	var d hlc.Timestamp
-	for _, p := range c.pins {
-		if e := c.m.deadlineOf(p); d.IsEmpty() || e.Less(d) {
-			d = e
-		}
-	}
-	return d
-}
-
 // Table returns the table, or nil if there is none with this ID.
 func (c *Collection) Table(ctx context.Context, id ID) (*Table, error) {
 	return typed[*Table](c.Get(ctx, id))
@@ -479,9 +469,7 @@ func (c *Collection) BeforeCommit(ctx context.Context) error {
 			return err
 		}
 	}
-	if len(c.pins) > 0 {
-		c.t.SetDeadline(c.deadline())
-	}
+	c.setDeadline(ctx)
 	return nil
 }
 

@@ -51,8 +51,8 @@ type Txn interface {
 	ReadFrom(ctx context.Context, ts hlc.Timestamp) error
 	// ReadTimestamp is where reads happen now; it may move up.
 	ReadTimestamp() hlc.Timestamp
-	// SetDeadline: the commit timestamp must be below it (SAFETY S27).
-	SetDeadline(hlc.Timestamp)
+	// SetDeadline: the commit timestamp must be below what deadline returns during the commit (SAFETY S27).
+	SetDeadline(deadline func() hlc.Timestamp)
 	Isolation() kv.Isolation
 	// Wrote reports whether a scan of the span may return what the transaction itself has written.
 	Wrote(span keys.Span) bool

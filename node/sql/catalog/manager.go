@@ -296,7 +296,7 @@ func (m *Manager) renew(ctx context.Context, l *lease, due bool) error {
 	var generation uint64
 	errLost, errSame := errors.New("schema lease record is gone"), errors.New("nothing has changed")
 	err := m.cfg.DB.Run(ctx, "schema lease renewal", func(ctx context.Context, t Txn) error {
-		t.SetDeadline(oldExpiry)
+		t.SetDeadline(func() hlc.Timestamp { return oldExpiry })
 		got, err := t.GetMany(ctx, ks)
 		if err != nil {
 			return err
@@ -625,13 +625,6 @@ func (m *Manager) unuse(p pin) {
 			m.Nudge()
 		}
 	}
-}
-
-// deadlineOf returns until when a transaction with this pin may commit.
-func (m *Manager) deadlineOf(p pin) hlc.Timestamp {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return p.lease.expiry
 }
 
 func waitFor(ctx context.Context, ch <-chan struct{}, d time.Duration) error {

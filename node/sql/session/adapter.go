@@ -103,7 +103,7 @@ func (c catalogTxn) LaidIntents() bool            { return c.t.LaidIntents() }
 
 func (c catalogTxn) Latest() (back func())        { return c.t.Latest() }
 func (c catalogTxn) ReadTimestamp() hlc.Timestamp { return c.t.ReadTimestamp() }
-func (c catalogTxn) SetDeadline(ts hlc.Timestamp) { c.t.SetDeadline(ts) }
+func (c catalogTxn) SetDeadline(deadline func() hlc.Timestamp) { c.t.SetDeadline(deadline) }
 func (c catalogTxn) Isolation() kv.Isolation      { return c.t.Isolation() }
 
 // CatalogDB shows the transaction layer to the catalog.

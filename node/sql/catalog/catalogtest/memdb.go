@@ -156,7 +156,7 @@ type Txn struct {
 	iso      kv.Isolation
 	reads    []keys.Span
 	writes   map[string]write
-	deadline hlc.Timestamp
+	deadline func() hlc.Timestamp // nil: none
 	locked   bool // read something with a lock
 }
 
@@ -399,7 +399,7 @@ func (t *Txn) Step() {
 func (t *Txn) ReadTimestamp() hlc.Timestamp { return t.ts }
 
 // SetDeadline implements catalog.Txn.
-func (t *Txn) SetDeadline(ts hlc.Timestamp) { t.deadline = ts }
+func (t *Txn) SetDeadline(deadline func() hlc.Timestamp) { t.deadline = deadline }
 
 // Isolation implements catalog.Txn.
 func (t *Txn) Isolation() kv.Isolation { return t.iso }
@@ -409,7 +409,7 @@ func (t *Txn) SetIsolation(i kv.Isolation) { t.iso = i }
 
 // Restart drops everything and takes a new timestamp.
 func (t *Txn) Restart() {
-	t.ts, t.reads, t.writes, t.deadline = t.db.Now(), nil, map[string]write{}, hlc.Timestamp{}
+	t.ts, t.reads, t.writes, t.deadline = t.db.Now(), nil, map[string]write{}, nil
 }
 
 // Commit validates the reads and applies the writes at a new timestamp.
@@ -438,7 +438,7 @@ func (t *Txn) Commit() error {
 	if err := t.refresh(); err != nil {
 		return err
 	}
-	if !t.deadline.IsEmpty() && !t.ts.Less(t.deadline) {
+	if t.deadline != nil && !t.ts.Less(t.deadline()) {
 		return ErrDeadline
 	}
 	for k, w := range t.writes {
