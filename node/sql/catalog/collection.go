@@ -130,8 +130,8 @@ func (c *Collection) get(ctx context.Context, id ID) (Descriptor, error) {
 	if c.created[id] || c.base[id] != 0 || c.locked[id] != 0 || c.loose[id] {
 		return c.getOwn(ctx, id)
 	}
-	if d, ok := c.again(id); ok {
-		return d, nil
+	if p, ok := c.again(id); ok {
+		return c.pinnedForSnapshot(ctx, p)
 	}
 	if c.past != nil {
 		return c.getPast(ctx, id)
@@ -160,17 +160,9 @@ func (c *Collection) get(ctx context.Context, id ID) (Descriptor, error) {
 			}
 			continue
 		}
-		moves := c.t.Isolation() == kv.ReadCommitted
-		if moves && !c.running && c.t.ReadTimestamp().Less(p.since) {
-			c.t.Step() // the statement reads as of now; names are resolved before it writes
-		}
-		if !(moves && c.running) && p.desc.Head().Version > 1 && c.t.ReadTimestamp().Less(p.desc.Head().validFrom(p.since)) {
-			d, err := c.forSnapshot(ctx, p.desc)
-			if err != nil || d == nil {
-				c.m.release(p)
-				return nil, c.newerThanSnapshot(p.desc, err)
-			}
-			p.desc = d
+		if err := c.fitToSnapshot(ctx, &p); err != nil {
+			c.m.release(p)
+			return nil, err
 		}
 		if _, owes := c.owed[id]; owes {
 			if err := c.settle(p.desc.Head()); err != nil {

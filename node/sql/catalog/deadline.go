@@ -44,7 +44,7 @@ func (c *Collection) renewPins(ctx context.Context) {
 			c.m.release(p)
 			continue
 		}
-		p.desc = old.desc // it may be cut to fit the snapshot; see forSnapshot
+		p.desc, p.fitted = old.desc, old.fitted
 		c.setPin(id, p)
 		c.m.release(old)
 	}

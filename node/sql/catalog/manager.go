@@ -490,10 +490,11 @@ func (m *Manager) broadcast() {
 
 // pin is one transaction's use of a version.
 type pin struct {
-	desc  Descriptor
-	since hlc.Timestamp
-	lease *lease
-	reads bool // see Collection.Running
+	desc   Descriptor
+	since  hlc.Timestamp
+	lease  *lease
+	reads  bool // see Collection.Running
+	fitted bool // see Collection.fitToSnapshot
 }
 
 // errNoLease: the node has no lease just now.

@@ -71,24 +71,24 @@ func (c *Collection) readsBeside(d Descriptor) bool {
 
 // again returns a use that the transaction has already, fit for writing. One that was marked while a
 // newer version came up can't be: the change may not have waited for it.
-func (c *Collection) again(id ID) (Descriptor, bool) {
+func (c *Collection) again(id ID) (pin, bool) {
 	p, ok := c.pins[id]
 	if !ok {
-		return nil, false
+		return pin{}, false
 	}
 	if p.desc.Head().State == DescOffline && !c.running && !c.readsBeside(p.desc) {
 		c.leavePin(id)
-		return nil, false
+		return pin{}, false
 	}
 	if p.reads && !c.reader && !c.running {
 		strong := c.m.mark(p, false)
 		if strong.reads {
 			c.leavePin(id)
-			return nil, false
+			return pin{}, false
 		}
 		c.setPin(id, strong)
 	}
-	return p.desc, true
+	return c.pins[id], true
 }
 
 // mark changes whether a use is marked as a reader's. It can be taken back only while the version is

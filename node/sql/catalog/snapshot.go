@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/atolldb/atoll/node/hlc"
+	"github.com/atolldb/atoll/node/kv"
 )
 
 // Definitions that are newer than a snapshot
@@ -31,6 +32,37 @@ func (h *Header) validFrom(since hlc.Timestamp) hlc.Timestamp {
 		return since
 	}
 	return h.DefinedAt
+}
+
+// fitToSnapshot makes a pinned version and the transaction's snapshot agree. At READ COMMITTED the snapshot
+// moves. Otherwise the pin gets the definition as the transaction can use it.
+func (c *Collection) fitToSnapshot(ctx context.Context, p *pin) error {
+	h, moves := p.desc.Head(), c.t.Isolation() == kv.ReadCommitted
+	if moves && !c.running && c.t.ReadTimestamp().Less(p.since) {
+		c.t.Step() // the statement reads as of now; names are resolved before it writes
+	}
+	if !(moves && c.running) && h.Version > 1 && c.t.ReadTimestamp().Less(h.validFrom(p.since)) {
+		d, err := c.forSnapshot(ctx, p.desc)
+		if err != nil || d == nil {
+			return c.newerThanSnapshot(p.desc, err)
+		}
+		p.desc = d
+	}
+	p.fitted = !moves
+	return nil
+}
+
+// pinnedForSnapshot returns the definition of a version that the transaction has pinned before. A schema change
+// or LOCK TABLE may have pinned it. Those read the present at every isolation level (Txn.Latest), so the pin
+// may not fit the transaction's own snapshot yet.
+func (c *Collection) pinnedForSnapshot(ctx context.Context, p pin) (Descriptor, error) {
+	if !p.fitted && c.t.Isolation() != kv.ReadCommitted {
+		if err := c.fitToSnapshot(ctx, &p); err != nil {
+			return nil, err
+		}
+		c.setPin(p.desc.Head().ID, p)
+	}
+	return p.desc, nil
 }
 
 // forSnapshot returns a definition that is newer than the transaction's snapshot as the transaction can use it;
