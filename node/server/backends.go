@@ -108,7 +108,11 @@ const (
 	sessionFieldWants // the same, and the time
 	sessionFieldDatabaseID
 	sessionFieldUserID
-	sessionFieldWantsMode // follows sessionFieldWants
+	sessionFieldWantsMode  // follows sessionFieldWants
+	sessionFieldWantsReads // the same
+	sessionFieldHoldMode   // this and those below follow the sessionFieldHolds that they belong to
+	sessionFieldHoldReads
+	sessionFieldHoldSerial
 )
 
 var errCorruptSessions = errors.New("server: corrupt encoding of sessions")
@@ -133,10 +137,18 @@ func encodeSessions(all []catalog.SessionInfo) []byte {
 		}
 		for _, h := range s.Holds {
 			m = wire.AppendBytes(m, sessionFieldHolds, encodeHold(h))
+			m = wire.AppendString(m, sessionFieldHoldMode, h.Mode)
+			m = wire.AppendUint(m, sessionFieldHoldSerial, h.Serial)
+			if h.Reads {
+				m = wire.AppendUint(m, sessionFieldHoldReads, 1)
+			}
 		}
 		if w := s.Wants; w != nil {
 			m = wire.AppendBytes(m, sessionFieldWants, binary.BigEndian.AppendUint64(encodeHold(w.Hold), uint64(w.Since.UnixNano())))
 			m = wire.AppendString(m, sessionFieldWantsMode, w.Mode)
+			if w.Reads {
+				m = wire.AppendUint(m, sessionFieldWantsReads, 1)
+			}
 		}
 		b = wire.AppendBytes(b, sessionsField, m)
 	}
@@ -181,6 +193,14 @@ func decodeSessions(b []byte) (out []catalog.SessionInfo, waits []catalog.LockWa
 				s.Wants = &catalog.Want{Hold: decodeHold(data), Since: time.Unix(0, int64(binary.BigEndian.Uint64(data[16:])))}
 			case n == sessionFieldWantsMode && s.Wants != nil:
 				s.Wants.Mode = string(data)
+			case n == sessionFieldWantsReads && s.Wants != nil:
+				s.Wants.Reads = v != 0
+			case n == sessionFieldHoldMode && len(s.Holds) > 0:
+				s.Holds[len(s.Holds)-1].Mode = string(data)
+			case n == sessionFieldHoldReads && len(s.Holds) > 0:
+				s.Holds[len(s.Holds)-1].Reads = v != 0
+			case n == sessionFieldHoldSerial && len(s.Holds) > 0:
+				s.Holds[len(s.Holds)-1].Serial = v
 			}
 			return nil
 		})

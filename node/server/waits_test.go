@@ -256,3 +256,33 @@ func TestClientAddress(t *testing.T) {
 	require.Equal(t, want.Addr().String(), host)
 	require.Equal(t, netip.PrefixFrom(want.Addr(), want.Addr().BitLen()).String(), text)
 }
+
+// TestHoldersOfATable checks the locks that pg_locks lists as granted, as another node shows them.
+func TestHoldersOfATable(t *testing.T) {
+	dsns := startNodes(t, 2)
+	holder, admin := connect(t, dsns[0]), connect(t, dsns[1])
+	mustExec(t, admin, "create table t (id int primary key); create table u (id int); insert into t values (1)")
+	for held, want := range map[string]string{
+		"set transaction isolation level repeatable read; select * from t": "t AccessShareLock",
+		"select * from t for update":                                       "t RowShareLock",
+		"insert into u select * from t":                                    "t AccessShareLock, u RowExclusiveLock",
+		"lock t in row exclusive mode":                                     "t RowExclusiveLock",
+		"lock t in share update exclusive mode":                            "t ShareUpdateExclusiveLock",
+		"lock t in share mode":                                             "t ShareLock",
+		"lock t in share mode; lock t":                                     "t AccessExclusiveLock",
+		"alter table t add column n int":                                   "t AccessExclusiveLock",
+		"savepoint s; lock t; rollback to s":                               "",
+	} {
+		mustExec(t, holder, "begin; "+held)
+		eventually(t, func() error {
+			var got string
+			err := admin.QueryRow(sqlContext(t), `select coalesce(string_agg(relation::regclass || ' ' || mode, ', ' order by relation), '')
+				from pg_locks where pid = $1 and locktype = 'relation' and granted`, holder.PgConn().PID()).Scan(&got)
+			if got != want {
+				return errors.Join(err, fmt.Errorf("%s: %q, want %q", held, got, want))
+			}
+			return err
+		})
+		mustExec(t, holder, "rollback")
+	}
+}

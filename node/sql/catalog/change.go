@@ -187,11 +187,12 @@ func (c *Collection) mutable(ctx context.Context, id ID, besideReaders bool) (De
 			}
 			return nil, &RestartError{Reason: "another transaction changed " + h.Name}
 		}
-		if c.locked[id] == 0 && !c.leaveOld(h) {
+		if c.locked[id] == 0 && !c.leaveOld(d) {
 			// The next try must not take the same old version from the cache: the news may be late.
 			if err := c.m.sync(ctx); err != nil && ctx.Err() != nil {
 				return nil, err
 			}
+			c.repin(ctx, id)
 			return nil, &RestartError{Reason: "the definition of " + h.Name + " changed while the transaction used it"}
 		}
 		if c.locked[id] == 0 {

@@ -49,7 +49,7 @@ type Collection struct {
 	was     map[ID]*Table           // of each in locked or base: that definition, if it is newer than the snapshot
 	free    map[ID]hlc.Timestamp    // of each in locked: what others committed before lies at or below
 	then    map[ID]Descriptor       // see forSnapshot
-	used    map[ID]uint64           // versions under which earlier statements used what was locked or changed since
+	used    map[ID]pin              // versions under which earlier statements used what was locked or changed since
 	names   bool                    // wrote to the namespace
 	schemas bool                    // wrote names of schemas there
 	cleanup bool                    // something was dropped
@@ -60,13 +60,15 @@ type Collection struct {
 
 	lockTimeout func() time.Duration // see LimitWaits
 	onlyReads   func() bool          // see ReadersGoOn
-	lockMode    func() string        // see NameWaits
+	maxStall    func() time.Duration // see LimitStalls
+	lockMode    func() LockMode      // see NameLocks
 	moreFollows func() bool          // see MoreFollows
 	beside      map[ID]bool          // of those in locked: readers go on
+	modes       map[ID]LockMode      // of those in locked: what pg_locks shows
 
-	filling []uint64      // SchemaLock.Holder of each Fresh
-	owed    map[ID]uint64 // see owe
-	running bool          // see Running
+	filling []uint64   // SchemaLock.Holder of each Fresh
+	owed    map[ID]pin // see owe
+	running bool       // see Running
 	// See Running.
 	reader bool  // the transaction never writes
 	fresh  []ID  // pinned since the last statement ended
@@ -165,7 +167,7 @@ func (c *Collection) get(ctx context.Context, id ID) (Descriptor, error) {
 			return nil, err
 		}
 		if _, owes := c.owed[id]; owes {
-			if err := c.settle(p.desc.Head()); err != nil {
+			if err := c.settle(p.desc); err != nil {
 				c.m.release(p)
 				return nil, err
 			}
@@ -415,7 +417,7 @@ func (c *Collection) NeedsCleanup() { c.cleanup = true }
 // Reset forgets what the transaction has done, for a restart of it: schema locks stay, unless they were lost.
 func (c *Collection) Reset() {
 	c.releaseAll()
-	c.created, c.base, c.conds, c.changed, c.needed, c.owed = nil, nil, nil, nil, nil, nil
+	c.created, c.base, c.conds, c.changed, c.needed = nil, nil, nil, nil, nil
 	c.then, c.used = nil, nil
 	c.defined, c.drafts, c.loose, c.shared, c.regain = nil, nil, nil, nil, nil
 	c.names, c.schemas, c.cleanup, c.placed = false, false, false, false
@@ -490,7 +492,7 @@ func (c *Collection) Finish(ctx context.Context, committed bool) {
 		awaited = awaited && locked[id] != 0
 	}
 	c.mu.Lock()
-	c.locked, c.beside = nil, nil
+	c.locked, c.beside, c.modes = nil, nil, nil
 	c.mu.Unlock()
 	c.Reset()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)

@@ -44,7 +44,7 @@ func (c *Collection) renewPins(ctx context.Context) {
 			c.m.release(p)
 			continue
 		}
-		p.desc, p.fitted = old.desc, old.fitted
+		p.desc, p.fitted, p.mode = old.desc, old.fitted, old.mode
 		c.setPin(id, p)
 		c.m.release(old)
 	}

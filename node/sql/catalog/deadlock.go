@@ -36,10 +36,8 @@ const (
 	// waitLife is how long a record counts after it was written, and half of it when it is
 	// written again.
 	waitLife = 5 * time.Second
-	// maxWaits bounds the records that one look reads, and maxHeldListed those of what one
-	// transaction holds.
-	maxWaits      = 1000
-	maxHeldListed = 1000
+	// maxWaits bounds the records that one look reads.
+	maxWaits = 1000
 )
 
 // meetFor is how long who waits for a schema lock queues for its holder's key before it looks again.
@@ -53,7 +51,7 @@ func holderKey(id ID) keys.Key {
 // markHolder locks the key by which the ranges see who has a table. One who has lost the table may still have it,
 // and may wait for this transaction: it is not waited for long.
 func (c *Collection) markHolder(ctx context.Context, id ID) error {
-	limited, cancel := context.WithTimeout(ctx, firstHold)
+	limited, cancel := context.WithTimeout(ctx, firstStall)
 	defer cancel()
 	_, err := c.t.Get(limited, holderKey(id), true)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
@@ -90,11 +88,12 @@ type waitRecord struct {
 	Expiry int64 // wall nanoseconds
 	Wants  ID
 	// Version: everything older must be out of use; 0: the lock must end.
-	Version uint64
-	Uses    []held
-	Locks   []ID
-	Txn     kv.TxnID
-	Queues  bool // for the holder's key as well, so that the ranges know of the wait
+	Version       uint64
+	Uses          []held
+	Locks         []ID
+	Txn           kv.TxnID
+	Queues        bool // for the holder's key as well, so that the ranges know of the wait
+	BesideReaders bool // uses that only read may go on
 }
 
 func waitKey(node keys.NodeID, id uint64) keys.Key {
@@ -113,6 +112,7 @@ func (r *waitRecord) encode() []byte {
 		e.msg(6, func(e *encoder) {
 			e.uint(1, uint64(h.ID))
 			e.uint(2, h.Version)
+			e.bool(3, h.Reads)
 		})
 	}
 	for _, id := range r.Locks {
@@ -122,6 +122,7 @@ func (r *waitRecord) encode() []byte {
 		e.str(8, string(r.Txn[:]))
 	}
 	e.bool(9, r.Queues)
+	e.bool(10, r.BesideReaders)
 	return e.b
 }
 
@@ -149,6 +150,8 @@ func decodeWait(b []byte) (r waitRecord, err error) {
 					h.ID = ID(f.v)
 				case 2:
 					h.Version = f.v
+				case 3:
+					h.Reads = f.bool()
 				}
 				return nil
 			}); err != nil {
@@ -163,21 +166,32 @@ func decodeWait(b []byte) (r waitRecord, err error) {
 			copy(r.Txn[:], f.b)
 		case 9:
 			r.Queues = f.bool()
+		case 10:
+			r.BesideReaders = f.bool()
 		}
 		return nil
 	})
 	return r, err
 }
 
+func (r *waitRecord) wants() Hold {
+	return Hold{ID: r.Wants, Version: r.Version, Reads: r.BesideReaders}
+}
+
+func (r *waitRecord) holds() []Hold {
+	out := make([]Hold, 0, len(r.Uses)+len(r.Locks))
+	for _, u := range r.Uses {
+		out = append(out, Hold{ID: u.ID, Version: u.Version, Reads: u.Reads})
+	}
+	for _, id := range r.Locks {
+		out = append(out, Hold{ID: id})
+	}
+	return out
+}
+
 // waitsFor reports whether o holds what r waits for.
 func (r *waitRecord) waitsFor(o *waitRecord) bool {
-	if r.ID == o.ID {
-		return false
-	}
-	if r.Version == 0 {
-		return slices.Contains(o.Locks, r.Wants)
-	}
-	return slices.ContainsFunc(o.Uses, func(h held) bool { return h.ID == r.Wants && h.Version < r.Version })
+	return r.ID != o.ID && slices.ContainsFunc(o.holds(), r.wants().waitsFor)
 }
 
 // cycleThrough returns a cycle of waiting transactions that holds the first one, nil if there
@@ -219,28 +233,18 @@ type waiter struct {
 }
 
 // waits begins a wait for an object: see waitRecord.Version. Call end afterwards.
-func (c *Collection) waits(id ID, version uint64) *waiter {
+func (c *Collection) waits(u use) *waiter {
 	now := time.Now()
-	want := &Want{Hold: Hold{id, version}, Since: now}
-	if c.lockMode != nil {
-		want.Mode = c.lockMode()
-	}
+	w := &waiter{c: c, began: now, rec: waitRecord{ID: rand.Uint64() | 1, Since: now.UnixNano(), Wants: u.id, Version: u.version,
+		Txn: c.t.ID(), Queues: u.version == 0 && c.queues(), BesideReaders: u.besideReaders}}
+	want := &Want{Hold: w.rec.wants(), Since: now}
+	want.Mode = c.statementMode().String()
 	c.setWant(want)
-	w := &waiter{c: c, began: now, rec: waitRecord{ID: rand.Uint64() | 1, Since: now.UnixNano(), Wants: id, Version: version,
-		Txn: c.t.ID(), Queues: version == 0 && c.queues()}}
-	for id, p := range c.pins {
-		if len(w.rec.Uses) < maxHeldListed {
-			w.rec.Uses = append(w.rec.Uses, held{ID: id, Version: p.desc.Head().Version})
-		}
-	}
-	for _, p := range c.left {
-		if len(w.rec.Uses) < maxHeldListed {
-			w.rec.Uses = append(w.rec.Uses, held{ID: p.desc.Head().ID, Version: p.desc.Head().Version})
-		}
-	}
-	for id := range c.locked {
-		if len(w.rec.Locks) < maxHeldListed {
-			w.rec.Locks = append(w.rec.Locks, id)
+	for _, h := range c.Holds() {
+		if h.Version == 0 {
+			w.rec.Locks = append(w.rec.Locks, h.ID)
+		} else {
+			w.rec.Uses = append(w.rec.Uses, held{ID: h.ID, Version: h.Version, Reads: h.Reads})
 		}
 	}
 	return w

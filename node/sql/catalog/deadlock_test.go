@@ -49,10 +49,10 @@ func TestHiddenCycle(t *testing.T) {
 		sessions []SessionInfo
 		want     int
 	}{
-		{"the user of an old version waits for a row", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{10, 4}}, Wait: on(a)}}, 2},
-		{"it uses the version that is to stay", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{10, 5}}, Wait: on(a)}}, 0},
-		{"it waits for somebody else", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{10, 4}}, Wait: on(c)}}, 0},
-		{"over a third one", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{10, 4}}, Wait: on(c)}, {Txn: c, Wait: on(a)}}, 3},
+		{"the user of an old version waits for a row", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{ID: 10, Version: 4}}, Wait: on(a)}}, 2},
+		{"it uses the version that is to stay", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{ID: 10, Version: 5}}, Wait: on(a)}}, 0},
+		{"it waits for somebody else", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{ID: 10, Version: 4}}, Wait: on(c)}}, 0},
+		{"over a third one", []waitRecord{change}, []SessionInfo{{Txn: b, Holds: []Hold{{ID: 10, Version: 4}}, Wait: on(c)}, {Txn: c, Wait: on(a)}}, 3},
 		{"the ranges know of all", []waitRecord{{ID: 1, Txn: a, Wants: 10, Queues: true}}, []SessionInfo{{Txn: b, Holds: []Hold{{ID: 10}}, Wait: on(a)}}, 0},
 		{"a statement that runs waits for a lock", []waitRecord{{ID: 1, Txn: a, Wants: 10}}, []SessionInfo{{Txn: b, Holds: []Hold{{ID: 10}}, Wait: on(a)}}, 2},
 		{"objects only", []waitRecord{change, {ID: 2, Txn: b, Wants: 11, Uses: []held{{ID: 10, Version: 4}}}}, []SessionInfo{{Txn: a, Holds: []Hold{{ID: 11}}}}, 2},

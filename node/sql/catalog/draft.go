@@ -190,7 +190,7 @@ func (c *Collection) findDrafts(ctx context.Context) error {
 // holdAgain keeps others from changing what the transaction had let go, if that takes no long wait. What fails here is
 // tried again at the next use of the object, and by the commit.
 func (c *Collection) holdAgain(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, firstHold)
+	ctx, cancel := context.WithTimeout(ctx, firstStall)
 	defer cancel()
 	for _, id := range slices.Sorted(maps.Keys(c.loose)) {
 		_ = c.hold(ctx, id)

@@ -2,28 +2,66 @@ package catalog
 
 import (
 	"context"
+	"math"
 	"slices"
 	"time"
 )
 
+// LockMode is one of PostgreSQL's table lock modes, numbered as in its parser. Zero means none.
+type LockMode uint8
+
+// The modes, from the weakest to the strongest.
+const (
+	AccessShare LockMode = 1 + iota
+	RowShare
+	RowExclusive
+	ShareUpdateExclusive
+	Share
+	ShareRowExclusive
+	Exclusive
+	AccessExclusive
+)
+
+var lockModeNames = [...]string{"", "AccessShareLock", "RowShareLock", "RowExclusiveLock", "ShareUpdateExclusiveLock",
+	"ShareLock", "ShareRowExclusiveLock", "ExclusiveLock", "AccessExclusiveLock"}
+
+// String returns the mode's name in pg_locks.
+func (m LockMode) String() string { return lockModeNames[min(m, AccessExclusive)] }
+
 // Hold is what others may have to wait for: an object that a transaction has locked (Version 0), or a
-// version that it uses although there is a newer one.
+// version that it uses.
 type Hold struct {
 	ID      ID
 	Version uint64
+	// Reads is set if the transaction only reads the object. In a Want, it means that such uses may go on.
+	Reads bool
+	// Serial tells a use from all others, also from a later one by the same transaction.
+	Serial uint64
+	// Mode is the name in pg_locks; empty if unknown, or if the object is no relation.
+	Mode string
 }
+
+// Two versions that no descriptor has. See users.go.
+const (
+	// anyVersion is wanted by a transaction that waits for all users of an object.
+	anyVersion = math.MaxUint64
+	// upgrading is held by a user that has released its version in order to lock the object.
+	upgrading = anyVersion - 1
+)
 
 // Want is what a transaction waits for: until nobody uses a version of an object before Version, or, if that is 0,
 // until its lock ends.
 type Want struct {
 	Hold
 	Since time.Time
-	Mode  string // for pg_locks; empty if unknown
 }
 
-// waitsFor reports whether one who wants w must wait for the end of h.
+// waitsFor reports whether a transaction that wants w must wait for the end of h.
 func (w Hold) waitsFor(h Hold) bool {
-	return w.ID == h.ID && (w.Version == 0 && h.Version == 0 || 0 < h.Version && h.Version < w.Version)
+	if w.ID != h.ID || w.Reads && h.Reads {
+		return false
+	}
+	return w.Version == 0 && h.Version == 0 || 0 < h.Version && h.Version < w.Version
 }
 
 // JoinWants tells the sessions that wait for an object who keeps them waiting.
@@ -55,8 +93,24 @@ func (c *Collection) Wants() *Want {
 	return c.want
 }
 
-// NameWaits sets the source of the lock mode that pg_locks shows while the transaction waits for an object.
-func (c *Collection) NameWaits(mode func() string) { c.lockMode = mode }
+// NameLocks sets the source of the mode that pg_locks shows when the running statement locks an object or
+// waits for one.
+func (c *Collection) NameLocks(mode func() LockMode) { c.lockMode = mode }
+
+func (c *Collection) statementMode() LockMode {
+	if c.lockMode == nil {
+		return 0
+	}
+	return c.lockMode()
+}
+
+// NameUse raises the mode that pg_locks shows for a relation that the transaction uses.
+func (c *Collection) NameUse(id ID, mode LockMode) {
+	if p, ok := c.pins[id]; ok && p.mode < mode {
+		p.mode = mode
+		c.setPin(id, p)
+	}
+}
 
 type clientKey struct{}
 
@@ -89,26 +143,31 @@ func (c *Collection) setWant(w *Want) {
 // from any goroutine.
 func (c *Collection) Holds() []Hold {
 	c.mu.Lock()
-	var uses []Hold
-	for id, p := range c.pins {
-		uses = append(uses, Hold{id, p.desc.Head().Version})
-	}
-	for _, p := range c.left {
-		uses = append(uses, Hold{p.desc.Head().ID, p.desc.Head().Version})
-	}
+	defer c.mu.Unlock()
 	var out []Hold
 	for id := range c.locked {
-		out = append(out, Hold{ID: id})
+		out = append(out, Hold{ID: id, Mode: c.modes[id].String()})
 	}
-	c.mu.Unlock()
-	c.m.mu.Lock()
-	defer c.m.mu.Unlock()
-	for _, h := range uses {
-		if now := c.m.cache[h.ID]; now == nil || now.desc.Head().Version != h.Version {
-			out = append(out, h)
-		}
+	for _, p := range c.owed {
+		h := p.hold()
+		h.Version = upgrading
+		out = append(out, h)
+	}
+	for _, p := range c.pins {
+		out = append(out, p.hold())
+	}
+	for _, p := range c.left {
+		out = append(out, p.hold())
 	}
 	return out[:min(len(out), maxHoldsListed)]
+}
+
+func (p pin) hold() Hold {
+	h := Hold{ID: p.desc.Head().ID, Version: p.desc.Head().Version, Reads: p.reads, Serial: p.serial}
+	if k := p.desc.Kind(); k == KindTable || k == KindSequence {
+		h.Mode = max(p.mode, AccessShare).String()
+	}
+	return h
 }
 
 // The transaction's own goroutine alone changes what it holds, under c.mu. It reads without.
@@ -152,17 +211,25 @@ func (c *Collection) releaseUses(id ID) {
 }
 
 // leaveOld gives back the uses of older versions, which the transaction's own change of the object would wait for. Its
-// lock on the descriptor keeps others from changing the object. false: the definition has changed since.
-func (c *Collection) leaveOld(now *Header) bool {
+// lock on the descriptor keeps others from changing the object. false: the definition has changed since, and
+// the statement must run again. If the rows of earlier statements still fit, the caller can take the new version
+// for that (repin).
+func (c *Collection) leaveOld(d Descriptor) bool {
+	now := d.Head()
 	old := func(p pin) bool { return p.desc.Head().ID == now.ID && p.desc.Head().Version != now.Version }
 	p, ok := c.pins[now.ID]
 	if ok = ok && old(p); ok {
-		if slices.Contains(c.fresh, now.ID) && p.desc.Head().Version < now.defined() {
+		if slices.Contains(c.fresh, now.ID) && p.outdatedBy(d) {
 			return false // only the failing statement used the old definition, so the transaction owes no check
 		}
-		c.owe(p)
+		if c.owe(p); p.outdatedBy(d) {
+			if sameRows(p.desc, d) {
+				c.releaseUses(now.ID)
+			}
+			return false
+		}
 	}
-	if c.settle(now) != nil {
+	if c.settle(d) != nil {
 		return false
 	}
 	c.mu.Lock()
@@ -181,12 +248,18 @@ func (c *Collection) leaveOld(now *Header) bool {
 }
 
 func (c *Collection) setLocked(id ID, holder uint64, readers bool) {
+	mode := max(c.modes[id], c.statementMode(), Share)
+	if readers {
+		mode = min(mode, Exclusive)
+	} else {
+		mode = AccessExclusive
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.locked == nil {
-		c.locked, c.beside = map[ID]uint64{}, map[ID]bool{}
+		c.locked, c.beside, c.modes = map[ID]uint64{}, map[ID]bool{}, map[ID]LockMode{}
 	}
-	c.locked[id], c.beside[id] = holder, readers
+	c.locked[id], c.beside[id], c.modes[id] = holder, readers, mode
 }
 
 func (c *Collection) dropLocked(id ID) {
@@ -194,6 +267,7 @@ func (c *Collection) dropLocked(id ID) {
 	defer c.mu.Unlock()
 	delete(c.locked, id)
 	delete(c.beside, id)
+	delete(c.modes, id)
 	delete(c.since, id)
 	delete(c.free, id)
 }
@@ -208,5 +282,5 @@ func (c *Collection) releaseAll() {
 		c.m.release(p)
 	}
 	clear(c.pins)
-	c.left, c.fresh = nil, nil
+	c.left, c.fresh, c.owed = nil, nil, nil
 }

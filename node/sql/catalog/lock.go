@@ -15,7 +15,8 @@ import (
 )
 
 // Exclusive use of an object, for changes that can't stand a second writer (PostgreSQL's
-// ACCESS EXCLUSIVE lock). The holder publishes the object as offline in a transaction of
+// ACCESS EXCLUSIVE lock). The holder first waits for long transactions that use the object, while
+// new statements go on (users.go). Then it publishes the object as offline in a transaction of
 // its own and waits until no transaction uses an earlier version; others wait meanwhile.
 // The holder's own transaction then publishes it anew, or gives the lock back at its end.
 // If the holder's node dies, its lease session expires, and whoever waits puts the object
@@ -55,13 +56,14 @@ func (c *Collection) lock(ctx context.Context, id ID, readers bool) error {
 		c.releaseUses(id)
 	}
 	var got granted
+	req := &lockRequest{c: c, id: id, readers: readers, unpin: unpin, stall: firstStall}
 	err := c.waiting(ctx, func(ctx context.Context) (err error) {
-		got, err = c.m.lock(ctx, c, id, readers, unpin)
+		got, err = c.m.lock(ctx, req)
 		return err
 	})
 	if err != nil {
 		c.notLocked(ctx, id)
-		return err
+		return req.explain(err)
 	}
 	giveBack := c.t.Trial()
 	now, err := c.enter(ctx, id, got)
@@ -113,12 +115,12 @@ func (c *Collection) changes(d Descriptor, since hlc.Timestamp) {
 	c.was[id], _ = d.(*Table)
 }
 
-// TryLock is Lock for a change that can do without: it waits for firstHold at most, and reports whether the
+// TryLock is Lock for a change that can do without: it waits for firstStall at most, and reports whether the
 // transaction has the object.
 func (c *Collection) TryLock(ctx context.Context, id ID) (bool, error) {
 	before := c.lockTimeout
 	defer func() { c.lockTimeout = before }()
-	limit := firstHold
+	limit := firstStall
 	if own := c.LockTimeout(); own > 0 {
 		limit = min(limit, own)
 	}
@@ -174,7 +176,11 @@ func (c *Collection) enter(ctx context.Context, id ID, got granted) (Descriptor,
 	if d == nil || d.Head().State != DescOffline || d.Head().Lock == nil || d.Head().Lock.Holder != got.holder {
 		return nil, &RestartError{Reason: "a schema lock was lost"}
 	}
-	return d, c.settle(d.Head())
+	// The statement has checked rights and names by the older definition. If the rows still fit, it can run again.
+	if used, owes := c.owed[id]; owes && used.outdatedBy(d) {
+		return nil, errRedefined(d)
+	}
+	return d, c.settle(d)
 }
 
 // awaitUnlock waits until an offline object is public again.
@@ -184,33 +190,38 @@ func (c *Collection) awaitUnlock(ctx context.Context, d Descriptor) error {
 
 var errDrainLimit = errors.New("schema lock: waited too long")
 
-// How long others wait for a lock that is not held yet, because transactions still use the object:
-// firstHold in the first try, then twice as long each time, up to lastHold. Between the tries they go
-// on, until everybody who was there has ended: a forgotten transaction is in nobody's way.
-const (
-	firstHold = 250 * time.Millisecond
-	lastHold  = 5 * time.Second
-)
-
 // errBusy: transactions still use the version before the offline one.
 var errBusy = errors.New("schema lock: the object is in use")
 
-func (m *Manager) lock(ctx context.Context, c *Collection, id ID, readers bool, unpin func()) (granted, error) {
+// lockRequest is a transaction's request for a schema lock, over all its tries.
+type lockRequest struct {
+	c       *Collection
+	id      ID
+	readers bool          // they may go on beside the lock
+	unpin   func()        // releases the transaction's own uses of the object
+	stall   time.Duration // how long the next try may keep new statements waiting
+	overlap bool          // long transactions have kept the object in use, one after another
+}
+
+func (m *Manager) lock(ctx context.Context, req *lockRequest) (granted, error) {
 	start := time.Now()
-	for hold := firstHold; ; hold = min(2*hold, lastHold) {
-		got, err := m.tryLock(ctx, c, id, readers, hold, unpin)
+	for {
+		got, err := m.tryLock(ctx, req)
 		switch {
 		case err == nil || !errors.Is(err, errBusy):
 			return got, err
 		case !m.patient() && time.Since(start) > drainLimit:
 			return got, inUse()
 		}
+		req.stall = min(2*req.stall, req.c.stallLimit())
 	}
 }
 
 // tryLock takes an object once nobody uses a version before the present one, if the users of that
-// one end within hold.
-func (m *Manager) tryLock(ctx context.Context, c *Collection, id ID, readers bool, hold time.Duration, unpin func()) (got granted, err error) {
+// one end within req.stall.
+func (m *Manager) tryLock(ctx context.Context, req *lockRequest) (got granted, err error) {
+	c, id, readers := req.c, req.id, req.readers
+	ready := false // the object's users were just seen to end quickly
 	for {
 		l, err := m.currentLease(ctx)
 		if err != nil {
@@ -229,9 +240,20 @@ func (m *Manager) tryLock(ctx context.Context, c *Collection, id ID, readers boo
 			if err := m.awaitUnlock(ctx, c, h); err != nil {
 				return got, err
 			}
+			ready = false
 			continue
 		}
-		unpin()
+		req.unpin()
+		if !ready {
+			waited, err := m.awaitUsers(ctx, req, h.Name)
+			if err != nil {
+				return got, err
+			}
+			if ready = waited; waited {
+				continue // the descriptor may have changed
+			}
+		}
+		ready = false
 		expired, err := m.waitForVersion(ctx, c, use{id: id, version: h.Version, since: s.Since, besideReaders: readers})
 		if err != nil {
 			return got, err
@@ -258,7 +280,7 @@ func (m *Manager) tryLock(ctx context.Context, c *Collection, id ID, readers boo
 			continue
 		}
 		if err == nil && ok {
-			if got.past, err = m.drain(ctx, c, id, readers, hold); err == nil {
+			if got.past, err = m.drain(ctx, req); err == nil {
 				return got, nil
 			}
 		}
@@ -283,17 +305,20 @@ func (m *Manager) stored(ctx context.Context, id ID) (s Stored, err error) {
 	return s, err
 }
 
-// drain waits, for at most hold, until nobody uses a version before the offline one. Everything that was
+// drain waits, for at most req.stall, until nobody uses a version before the offline one. Everything that was
 // committed under an older version lies at or below the timestamp that it returns.
-func (m *Manager) drain(ctx context.Context, c *Collection, id ID, readers bool, hold time.Duration) (hlc.Timestamp, error) {
-	s, err := m.stored(ctx, id)
+func (m *Manager) drain(ctx context.Context, req *lockRequest) (hlc.Timestamp, error) {
+	s, err := m.stored(ctx, req.id)
 	if err != nil {
 		return hlc.Timestamp{}, err
 	}
-	u := use{id: id, version: s.Desc.Head().Version, since: s.Since, besideReaders: readers}
-	w := c.waits(id, u.version)
+	u := use{id: req.id, version: s.Desc.Head().Version, since: s.Since, besideReaders: req.readers}
+	w := req.c.waits(u)
 	defer w.end(ctx)
-	past, err := m.waitForRecords(ctx, hold, w, func(r *leaseRecord) bool { return r.blocks(u) }, func() error { return errBusy })
+	past, err := m.waitForRecords(ctx, req.stall, w, func(r *leaseRecord) bool { return r.blocks(u) }, func() error { return errBusy })
+	if err == nil && m.passesUpgrade(ctx, req) {
+		err = errBusy
+	}
 	if err != nil {
 		return hlc.Timestamp{}, err
 	}
@@ -529,7 +554,7 @@ func (m *Manager) untilUnlocked(ctx context.Context, c *Collection, h *Header) e
 		return pgerror.New(pgerrcode.ObjectInUse, "%q is being changed", h.Name)
 	}
 	id, lock := h.ID, *h.Lock
-	w := c.waits(id, 0)
+	w := c.waits(use{id: id})
 	defer w.end(ctx)
 	live, check := time.Now(), time.Now()
 	for look := firstLook; ; look = min(2*look, lastLook) {

@@ -68,6 +68,7 @@ type Manager struct {
 	used       map[held]int // versions that transactions under way use
 	dirty      bool         // a version in the record's Held is not used any more
 	lastHeld   []held
+	serial     uint64          // last Hold.Serial
 	holders    uint64          // last SchemaLock.Holder
 	active     map[uint64]bool // holders whose work is under way
 	stats      map[ID]*Statistics
@@ -108,7 +109,7 @@ func NewManager(cfg Config) *Manager {
 	m := &Manager{
 		cfg: cfg, wake: make(chan struct{}, 1), gc: make(chan struct{}, 1), syncing: make(chan struct{}, 1),
 		cache: map[ID]*cached{}, names: map[Name]Entry{}, used: map[held]int{}, stats: map[ID]*Statistics{},
-		changed: make(chan struct{}),
+		changed: make(chan struct{}), serial: rand.Uint64(),
 		// A later life of the node must not take an earlier one's work for its own.
 		holders: rand.Uint64() >> 1, active: map[uint64]bool{},
 		loads: prometheus.NewCounter(prometheus.CounterOpts{Name: "atoll_catalog_descriptor_loads_total",
@@ -493,8 +494,10 @@ type pin struct {
 	desc   Descriptor
 	since  hlc.Timestamp
 	lease  *lease
-	reads  bool // see Collection.Running
-	fitted bool // see Collection.fitToSnapshot
+	reads  bool     // see Collection.Running
+	fitted bool     // see Collection.fitToSnapshot
+	serial uint64   // see Hold.Serial
+	mode   LockMode // see Collection.NameUse
 }
 
 // errNoLease: the node has no lease just now.
@@ -540,8 +543,10 @@ func (m *Manager) acquire(ctx context.Context, id ID) (pin, error) {
 		}
 		if c := m.cache[id]; c != nil {
 			m.used[held{ID: id, Version: c.desc.Head().Version}]++
+			m.serial++
+			p := pin{desc: c.desc, since: c.since, lease: l, serial: m.serial}
 			m.mu.Unlock()
-			return pin{desc: c.desc, since: c.since, lease: l}, nil
+			return p, nil
 		}
 		epoch := m.epoch
 		m.mu.Unlock()

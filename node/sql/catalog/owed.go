@@ -1,55 +1,104 @@
 package catalog
 
-import "context"
+import (
+	"bytes"
+	"context"
+)
 
 // A transaction that takes an object for itself must let go of the version that it used until then, or
 // it would wait for itself. Until it has the lock, nothing keeps others from changing the object, and
-// what the transaction wrote may not fit it any more. So it owes a check before it commits: that the
-// definition is still the one it used, at a time when it holds the lock, or a version again.
+// what the transaction wrote may not fit it any more. So it owes a check before it commits: that its
+// rows still fit the definition, at a time when it holds the lock, or a version again.
 
 // owe notes the version under which the transaction may have written.
 func (c *Collection) owe(p pin) {
-	if c.owed == nil {
-		c.owed = map[ID]uint64{}
-	}
-	if h := p.desc.Head(); c.owed[h.ID] == 0 {
-		c.owed[h.ID] = h.Version
+	if _, owes := c.owed[p.desc.Head().ID]; !owes {
+		c.setOwed(p)
 	}
 }
 
+func (c *Collection) setOwed(p pin) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.owed == nil {
+		c.owed = map[ID]pin{}
+	}
+	c.owed[p.desc.Head().ID] = p
+}
+
+func (c *Collection) dropOwed(id ID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	delete(c.owed, id)
+}
+
 // settle makes the check, if one is owed. REQUIRES: the transaction holds this version, or the lock.
-func (c *Collection) settle(now *Header) error {
-	used := c.owed[now.ID]
-	if used == 0 {
+func (c *Collection) settle(now Descriptor) error {
+	h := now.Head()
+	used, owes := c.owed[h.ID]
+	if !owes {
 		return nil
 	}
-	if used < now.defined() {
-		return &RestartError{Reason: "the definition of " + now.Name + " changed after the transaction wrote to it"}
+	if used.outdatedBy(now) && !sameRows(used.desc, now) {
+		return errRedefined(now)
 	}
 	if c.used == nil {
-		c.used = map[ID]uint64{}
+		c.used = map[ID]pin{}
 	}
-	c.used[now.ID] = used
-	delete(c.owed, now.ID)
+	c.used[h.ID] = used
+	c.dropOwed(h.ID)
 	return nil
+}
+
+func errRedefined(d Descriptor) error {
+	return &RestartError{Reason: "the definition of " + d.Head().Name + " changed after the transaction wrote to it"}
+}
+
+// outdatedBy reports whether the object's definition has changed since the pinned version.
+func (p pin) outdatedBy(now Descriptor) bool { return p.desc.Head().Version < now.Head().defined() }
+
+// sameRows reports whether rows that were written under one definition are right under the other.
+func sameRows(a, b Descriptor) bool { return bytes.Equal(rowDefinition(a), rowDefinition(b)) }
+
+// rowDefinition encodes a descriptor without the parts that stored rows do not depend on. A field that is
+// not named here counts.
+func rowDefinition(d Descriptor) []byte {
+	d = d.Copy()
+	h := d.Head()
+	*h = Header{ID: h.ID, Name: h.Name, Database: h.Database, Schema: h.Schema, State: h.State}
+	if h.State == DescOffline {
+		h.State = DescPublic
+	}
+	if t, ok := d.(*Table); ok {
+		t.Persistence, t.Options, t.Garbage = 0, nil, nil
+		for i := range t.Columns {
+			col := &t.Columns[i]
+			col.Default, col.StatTarget, col.ACL = "", 0, nil
+		}
+		t.Primary.Name, t.Primary.Options = "", nil
+		for i := range t.Indexes {
+			t.Indexes[i].Name, t.Indexes[i].Options = "", nil
+		}
+		for i := range t.Constraints {
+			t.Constraints[i].Name = ""
+		}
+	}
+	return Encode(d)
 }
 
 // oweAgain is for a transaction that has given back what it held instead of its uses.
 func (c *Collection) oweAgain(ctx context.Context, id ID) {
-	if c.used[id] == 0 {
-		return
+	if used, ok := c.used[id]; ok {
+		c.setOwed(used)
+		c.repin(ctx, id)
 	}
-	if c.owed == nil {
-		c.owed = map[ID]uint64{}
-	}
-	c.owed[id] = c.used[id]
-	c.repin(ctx, id)
 }
 
 // repin takes the present version after a lock could not be had, so that others wait for this
 // transaction again. If that fails, the next use of the object or the commit does it.
 func (c *Collection) repin(ctx context.Context, id ID) {
-	if c.owed[id] == 0 {
+	used, owes := c.owed[id]
+	if _, pinned := c.pins[id]; pinned || !owes {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), unlockLimit)
@@ -58,10 +107,11 @@ func (c *Collection) repin(ctx context.Context, id ID) {
 	if err != nil || p.desc == nil {
 		return
 	}
-	if p.desc.Head().State == DescOffline || c.settle(p.desc.Head()) != nil {
+	if p.desc.Head().State == DescOffline || c.settle(p.desc) != nil {
 		c.m.release(p)
 		return
 	}
+	p.mode = used.mode
 	c.setPin(id, p)
 }
 

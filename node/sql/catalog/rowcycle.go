@@ -76,7 +76,7 @@ func (p *party) waitsFor(o *party) (waits, hidden bool) {
 	case p.wants == nil:
 		return false, false
 	}
-	return slices.ContainsFunc(o.holds, Hold{p.wants.Wants, p.wants.Version}.waitsFor), !p.wants.Queues
+	return slices.ContainsFunc(o.holds, p.wants.wants().waitsFor), !p.wants.Queues
 }
 
 // parties joins what the waiting transactions wrote with what the sessions tell.
@@ -98,12 +98,7 @@ func parties(records []waitRecord, sessions []SessionInfo) []party {
 		}
 		p := of(r.Txn)
 		p.wants = r
-		for _, u := range r.Uses {
-			p.holds = append(p.holds, Hold{u.ID, u.Version})
-		}
-		for _, id := range r.Locks {
-			p.holds = append(p.holds, Hold{ID: id})
-		}
+		p.holds = append(p.holds, r.holds()...)
 	}
 	for i := range sessions {
 		s := &sessions[i]

@@ -89,7 +89,7 @@ func (c *Collection) unlock(ctx context.Context, id ID, used bool) {
 	c.forgetChange(id)
 	if !used {
 		delete(c.used, id)
-		delete(c.owed, id)
+		c.dropOwed(id)
 	}
 	if held.desc == nil {
 		if used {

@@ -27,7 +27,7 @@ func (m *Manager) waitForVersion(ctx context.Context, c *Collection, u use) (hlc
 	}
 	var w *waiter
 	if c != nil {
-		w = c.waits(u.id, u.version)
+		w = c.waits(u)
 		defer w.end(ctx)
 	}
 	limit := drainLimit

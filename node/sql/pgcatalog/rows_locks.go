@@ -2,16 +2,16 @@ package pgcatalog
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
 )
 
-// pgLocks shows who waits for whom, in PostgreSQL's terms: each transaction holds a lock on its own ID,
-// and a session that waits for a row waits for the ID of the transaction that has it. A lock on the
-// tuple names the table; who waits for the table itself has none yet on the relation. Rows that are locked while nobody waits for them are not listed, as in
-// PostgreSQL.
+// pgLocks lists locks in PostgreSQL's shape. A transaction holds its own ID, and a lock on each table that
+// it uses or has locked. A session that waits for a row waits for the ID of the transaction that has the row,
+// and its lock on the tuple names the table. Locked rows that nobody waits for are not listed, as in PostgreSQL.
 func pgLocks(s *scan) error {
 	if s.q.Sessions == nil {
 		return nil
@@ -40,10 +40,16 @@ func pgLocks(s *scan) error {
 				return err
 			}
 		}
+		db := databases[a.Database]
+		for _, h := range heldRelations(a.Holds) {
+			if err := lock("relation", h.Mode, true, "database", db, "relation", h.ID); err != nil {
+				return err
+			}
+		}
 		if a.Wait == nil {
 			continue
 		}
-		switch db := databases[a.Database]; {
+		switch {
 		case a.Wants != nil:
 			err = lock("relation", cmp.Or(a.Wants.Mode, "AccessExclusiveLock"), false, "database", db, "relation", a.Wants.ID, "waitstart", a.Wants.Since)
 		case a.Wait.Table != 0:
@@ -59,6 +65,18 @@ func pgLocks(s *scan) error {
 		}
 	}
 	return nil
+}
+
+// heldRelations returns each relation and mode once, by ID. A transaction may use several versions of a table.
+func heldRelations(holds []catalog.Hold) []catalog.Hold {
+	var out []catalog.Hold
+	for _, h := range holds {
+		if h.Mode != "" {
+			out = append(out, catalog.Hold{ID: h.ID, Mode: h.Mode})
+		}
+	}
+	slices.SortFunc(out, func(a, b catalog.Hold) int { return cmp.Or(cmp.Compare(a.ID, b.ID), cmp.Compare(a.Mode, b.Mode)) })
+	return slices.Compact(out)
 }
 
 // xid is a transaction's number in columns of type xid, which has 32 bits.

@@ -101,10 +101,10 @@ func (c catalogTxn) ReadFrom(ctx context.Context, ts hlc.Timestamp) error {
 func (c catalogTxn) WithoutWrites() (back func()) { return c.t.WithoutWrites() }
 func (c catalogTxn) LaidIntents() bool            { return c.t.LaidIntents() }
 
-func (c catalogTxn) Latest() (back func())        { return c.t.Latest() }
-func (c catalogTxn) ReadTimestamp() hlc.Timestamp { return c.t.ReadTimestamp() }
+func (c catalogTxn) Latest() (back func())                     { return c.t.Latest() }
+func (c catalogTxn) ReadTimestamp() hlc.Timestamp              { return c.t.ReadTimestamp() }
 func (c catalogTxn) SetDeadline(deadline func() hlc.Timestamp) { c.t.SetDeadline(deadline) }
-func (c catalogTxn) Isolation() kv.Isolation      { return c.t.Isolation() }
+func (c catalogTxn) Isolation() kv.Isolation                   { return c.t.Isolation() }
 
 // CatalogDB shows the transaction layer to the catalog.
 type CatalogDB struct {

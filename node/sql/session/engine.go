@@ -300,7 +300,8 @@ func (s *Session) catalogView() *catalog.Collection {
 		s.viewActive.Store(s.view)
 		s.limitWaits(s.view)
 		s.view.ReadersGoOn(s.onlyReads)
-		s.view.NameWaits(func() string { return lockModeNames[s.lockMode()] })
+		s.view.LimitStalls(func() time.Duration { return s.vars.duration("atoll.max_schema_stall") })
+		s.view.NameLocks(s.lockMode)
 		s.view.MoreFollows(s.moreFollows)
 	}
 	s.view.SetReader(s.tx.readOnly)

@@ -12,20 +12,8 @@ import (
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/plan"
 )
-
-// PostgreSQL's lock modes, as LockStmt.Mode has them.
-const (
-	accessShare          = 1
-	rowShare             = 2
-	rowExclusive         = 3
-	shareUpdateExclusive = 4
-	share                = 5
-	accessExclusive      = 8
-)
-
-var lockModeNames = [...]string{accessShare: "AccessShareLock", "RowShareLock", "RowExclusiveLock", "ShareUpdateExclusiveLock",
-	"ShareLock", "ShareRowExclusiveLock", "ExclusiveLock", "AccessExclusiveLock"}
 
 // noWait is how long LOCK TABLE ... NOWAIT takes at most: all nodes must agree.
 const noWait = 500 * time.Millisecond
@@ -39,7 +27,8 @@ func (s *Session) lockTables(ctx context.Context, n *ast.LockStmt) error {
 	if err := s.needBlock("LOCK TABLE"); err != nil {
 		return err
 	}
-	if !s.tx.asOf.IsEmpty() && n.Mode > rowExclusive {
+	mode := catalog.LockMode(n.Mode)
+	if !s.tx.asOf.IsEmpty() && mode > catalog.RowExclusive {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "a transaction that reads the past (AS OF SYSTEM TIME) can't lock tables")
 	}
 	if err := s.loadRole(ctx); err != nil {
@@ -50,7 +39,7 @@ func (s *Session) lockTables(ctx context.Context, n *ast.LockStmt) error {
 		view.LimitWaits(func() time.Duration { return noWait })
 	}
 	for _, r := range n.Relations {
-		err := s.lockTable(ctx, r.GetRangeVar(), n.Mode)
+		err := s.lockTable(ctx, r.GetRangeVar(), mode)
 		var pe *pgerror.Error
 		if n.Nowait && errors.As(err, &pe) && pe.Code == pgerrcode.LockNotAvailable {
 			return pgerror.Wrap(err, pgerrcode.LockNotAvailable, "could not obtain lock on relation \"%s\"", r.GetRangeVar().Relname)
@@ -64,11 +53,11 @@ func (s *Session) lockTables(ctx context.Context, n *ast.LockStmt) error {
 
 // lockTable locks one table. The next version of its definition, which the commit publishes, gives it
 // back: the commit fails if the lock was lost.
-func (s *Session) lockTable(ctx context.Context, r *ast.RangeVar, mode int32) error {
+func (s *Session) lockTable(ctx context.Context, r *ast.RangeVar, mode catalog.LockMode) error {
 	view := s.catalogView()
 	use := func() (*catalog.Table, error) {
 		t, err := view.ResolveTable(ctx, s.catalogPath(), r.Schemaname, r.Relname, 0)
-		if err != nil || mode == accessShare {
+		if err != nil || mode == catalog.AccessShare {
 			return t, err
 		}
 		// The use is the lock. LockRows would not wait for a reader's.
@@ -88,9 +77,10 @@ func (s *Session) lockTable(ctx context.Context, r *ast.RangeVar, mode int32) er
 		return err
 	}
 	switch {
-	case mode <= rowExclusive || view.Created(t.ID):
+	case mode <= catalog.RowExclusive || view.Created(t.ID):
+		view.NameUse(t.ID, mode)
 		return nil
-	case mode == shareUpdateExclusive:
+	case mode == catalog.ShareUpdateExclusive:
 		if err := view.LockUpdates(ctx, t.ID); err != nil {
 			return err
 		}
@@ -98,9 +88,10 @@ func (s *Session) lockTable(ctx context.Context, r *ast.RangeVar, mode int32) er
 		if err == nil && now.ID != t.ID {
 			err = &catalog.RestartError{Reason: "table " + t.Name + " was replaced"}
 		}
+		view.NameUse(t.ID, mode)
 		return err
 	}
-	if mode < accessExclusive {
+	if mode < catalog.AccessExclusive {
 		return view.LockRows(ctx, t.ID)
 	}
 	return view.Lock(ctx, t.ID)
@@ -113,7 +104,7 @@ func (s *Session) onlyReads() bool {
 	}
 	switch n := s.opening.Node.GetNode().(type) {
 	case *ast.Node_LockStmt:
-		return n.LockStmt.Mode == accessShare
+		return catalog.LockMode(n.LockStmt.Mode) == catalog.AccessShare
 	case *ast.Node_CopyStmt:
 		return !n.CopyStmt.IsFrom && n.CopyStmt.Relation != nil
 	case *ast.Node_SelectStmt:
@@ -128,25 +119,38 @@ func (s *Session) onlyReads() bool {
 }
 
 // lockMode returns the mode in which PostgreSQL locks the target of this kind of statement. Only pg_locks uses it.
-func (s *Session) lockMode() int32 {
+func (s *Session) lockMode() catalog.LockMode {
 	if s.opening == nil {
-		return rowExclusive // a running statement waits for a sequence, or for the table of a foreign key
+		return catalog.RowExclusive // a running statement waits for a sequence, or for the table of a foreign key
 	}
 	switch n := s.opening.Node; {
 	case n.GetLockStmt() != nil:
-		return n.GetLockStmt().Mode
+		return catalog.LockMode(n.GetLockStmt().Mode)
 	case s.onlyReads():
-		return accessShare
+		return catalog.AccessShare
 	case n.GetSelectStmt() != nil:
-		return rowShare
+		return catalog.RowShare
 	case n.GetIndexStmt().GetConcurrent(), n.GetDropStmt().GetConcurrent(), n.GetVacuumStmt() != nil:
-		return shareUpdateExclusive
+		return catalog.ShareUpdateExclusive
 	case n.GetIndexStmt() != nil:
-		return share
+		return catalog.Share
 	case ddl.Handles(n):
-		return accessExclusive
+		return catalog.AccessExclusive
 	}
-	return rowExclusive
+	return catalog.RowExclusive
+}
+
+// nameUses tells pg_locks which tables a statement writes, and in which it locks rows.
+func (s *Session) nameUses(p *plan.Plan) {
+	view := s.catalogView()
+	for _, a := range p.Access {
+		switch id := a.Object.Head().ID; {
+		case p.Written[id] != nil:
+			view.NameUse(id, catalog.RowExclusive)
+		case a.Needs&catalog.PrivUpdate != 0:
+			view.NameUse(id, catalog.RowShare)
+		}
+	}
 }
 
 // opens says which statement is planned or opened until done is called.
@@ -156,12 +160,12 @@ func (s *Session) opens(st *parser.Statement) (done func()) {
 	return func() { s.opening = outer }
 }
 
-func (s *Session) mayLock(ctx context.Context, t *catalog.Table, mode int32) error {
+func (s *Session) mayLock(ctx context.Context, t *catalog.Table, mode catalog.LockMode) error {
 	want := catalog.PrivUpdate | catalog.PrivDelete | catalog.PrivTruncate
 	switch {
-	case mode == accessShare:
+	case mode == catalog.AccessShare:
 		want |= catalog.PrivSelect
-	case mode <= rowExclusive:
+	case mode <= catalog.RowExclusive:
 		want |= catalog.PrivInsert
 	}
 	ok, err := s.catalogView().HasPrivilege(ctx, s.roleID, t, want, true)

@@ -200,6 +200,7 @@ func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, com
 		return nil, err
 	}
 	s.wrote(p.plan.Written)
+	s.nameUses(p.plan)
 	rows, err := exec.Run(ctx, s.execContext(ctx, args, commitsNext), p.plan)
 	if err != nil {
 		return nil, err
@@ -415,5 +416,6 @@ func (s *Session) newInserter(ctx context.Context, c *copyStatement) (*exec.Inse
 		return nil, err
 	}
 	s.wrote(map[catalog.ID]*catalog.Table{c.table.ID: c.table})
+	s.catalogView().NameUse(c.table.ID, catalog.RowExclusive)
 	return exec.NewInserter(ctx, s.execContext(ctx, nil, false), p)
 }

@@ -45,6 +45,8 @@ type setting struct {
 var settingTable = []setting{
 	{name: "application_name", report: true, desc: "Name that the client gave itself."},
 	{name: "atoll.max_retries", kind: kindInt, def: "10", max: 1000, desc: "How often a statement is run again inside the server after a conflict."},
+	{name: "atoll.max_schema_stall", kind: kindMillis, def: "1000", min: 250, max: math.MaxInt32,
+		desc: "Longest time for which a schema change or LOCK TABLE keeps new statements waiting before it has its lock."},
 	{name: "bytea_output", kind: kindEnum, def: "hex", enum: []string{"hex", "escape"}, desc: "Output format for bytea."},
 	{name: "backslash_quote", def: "safe_encoding", fixed: true, desc: "Whether \\' is allowed in string literals."},
 	{name: "check_function_bodies", kind: kindBool, def: "on", desc: "Accepted for pg_dump; there are no function bodies."},

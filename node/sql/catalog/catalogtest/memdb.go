@@ -157,7 +157,7 @@ type Txn struct {
 	reads    []keys.Span
 	writes   map[string]write
 	deadline func() hlc.Timestamp // nil: none
-	locked   bool // read something with a lock
+	locked   bool                 // read something with a lock
 }
 
 // Get implements catalog.Txn. A locking read moves the transaction's timestamp when nothing

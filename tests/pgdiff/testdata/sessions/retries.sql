@@ -93,11 +93,53 @@ a
 a ALTER TABLE old$.t ADD COLUMN w int
 a COMMIT
 
--- Schema retry: there is none if an earlier statement wrote under the old definition.
--- differs: 40001, because the rows may not fit the new definition
+-- Schema retry: an earlier statement wrote under the old definition, and its rows fit the new one.
 a CREATE TABLE t$ (n int)
 a BEGIN
 a INSERT INTO t$ VALUES (1)
 b GRANT SELECT ON t$ TO PUBLIC
-a ALTER TABLE t$ ADD COLUMN w int
+a& ALTER TABLE t$ ADD COLUMN w int
+a
 a COMMIT
+b SELECT * FROM t$
+b SELECT relacl IS NULL FROM pg_class WHERE relname = 't$'
+
+-- Schema retry: the same for a change that takes no lock.
+a CREATE TABLE t$ (n int)
+a BEGIN
+a INSERT INTO t$ VALUES (1)
+b GRANT SELECT ON t$ TO PUBLIC
+a GRANT INSERT ON t$ TO PUBLIC
+a COMMIT
+b SELECT relacl::text, n FROM pg_class, t$ WHERE relname = 't$'
+
+-- Schema retry: the statement runs again with the rights of now.
+a CREATE ROLE r$; CREATE TABLE t$ (n int); GRANT INSERT, TRUNCATE ON t$ TO r$
+a BEGIN
+a SET LOCAL ROLE r$
+a INSERT INTO t$ VALUES (1)
+b REVOKE TRUNCATE ON t$ FROM r$
+a TRUNCATE t$
+
+-- Lock upgrade: a block that has written goes before the change that waits for it.
+a CREATE TABLE t$ (n int)
+a BEGIN
+a INSERT INTO t$ VALUES (1)
+b& ALTER TABLE t$ ADD COLUMN x int DEFAULT 2
+a& ALTER TABLE t$ ADD COLUMN w int DEFAULT 3
+a
+a COMMIT
+b
+b SELECT * FROM t$
+
+-- Lock upgrade: two blocks that have written wait for each other.
+-- deadlock
+a CREATE TABLE t$ (n int)
+a BEGIN
+a INSERT INTO t$ VALUES (1)
+b BEGIN
+b INSERT INTO t$ VALUES (2)
+a& TRUNCATE t$
+b& TRUNCATE t$
+a
+b
