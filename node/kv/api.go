@@ -267,8 +267,14 @@ type (
 	RefreshRequest struct {
 		Span keys.Span
 		From hlc.Timestamp
+		// ListBytes, if positive, asks for the changes instead of the error, as long as they take no more
+		// bytes than this in each range. Leaseholders of older versions ignore it. REQUIRES: the transaction
+		// has no intents in Span.
+		ListBytes int64
 	}
-	RefreshResponse struct{}
+	// RefreshResponse has the keys that were written in the interval, in order and as they are at its end.
+	// A deleted key has no Value.
+	RefreshResponse struct{ Changed []KeyValue }
 )
 
 // Writes.

@@ -322,6 +322,7 @@ func (m *ScanResponse) decode(d *decoder) {
 func (m *RefreshRequest) encode(e *encoder) {
 	e.span(1, m.Span)
 	e.ts(2, m.From)
+	e.int(3, m.ListBytes)
 }
 
 func (m *RefreshRequest) decode(d *decoder) {
@@ -331,12 +332,25 @@ func (m *RefreshRequest) decode(d *decoder) {
 			m.Span = d.span()
 		case 2:
 			m.From = d.ts()
+		case 3:
+			m.ListBytes = d.int()
 		}
 	}
 }
 
-func (*RefreshResponse) encode(*encoder)   {}
-func (*RefreshResponse) decode(d *decoder) { d.skip() }
+func (m *RefreshResponse) encode(e *encoder) {
+	for i := range m.Changed {
+		e.msg(1, &m.Changed[i])
+	}
+}
+
+func (m *RefreshResponse) decode(d *decoder) {
+	for d.next() {
+		if d.num == 1 {
+			elem(d, &m.Changed)
+		}
+	}
+}
 
 func (m *PutRequest) encode(e *encoder) {
 	e.bytes(1, m.Key)

@@ -454,6 +454,36 @@ func (w *world) refresh() {
 	got, err := NewerVersionExists(w.eng, span, from, to, tx)
 	require.NoError(w.t, err)
 	require.Equal(w.t, want, got != nil, "refresh %s from %s to %s: %+v", span, from, to, got)
+	if !span.IsPoint() {
+		w.changes(span, from, to)
+	}
+}
+
+// changes compares what Changes lists with the model. Every intent is foreign to it.
+func (w *world) changes(span keys.Span, from, to hlc.Timestamp) {
+	got, err := Changes(w.eng, span, from, to, nil, 1<<30)
+	require.NoError(w.t, err)
+	want, have, blocked := map[string]string{}, map[string]string{}, false
+	for _, k := range w.allKeys() {
+		if ts, v := w.m.newest(k, to); from.Less(ts) {
+			want[k] = ts.String()
+			if !v.tombstone {
+				want[k] += string(v.value)
+			}
+		}
+		in := w.m.intents[k]
+		blocked = blocked || (in != nil && from.Less(in.ts) && in.ts.LessEq(to))
+	}
+	if blocked {
+		require.NotEmpty(w.t, got.Intents)
+	}
+	if len(got.Intents) > 0 {
+		return
+	}
+	for _, r := range got.Rows {
+		have[string(r.Key)] = r.Version.String() + string(r.Value)
+	}
+	require.Equal(w.t, want, have, "changes from %s to %s", from, to)
 }
 
 func (w *world) gc() {

@@ -1,7 +1,6 @@
 package mvcc
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/atolldb/atoll/node/hlc"
@@ -31,17 +30,56 @@ func NewerVersionExists(r storage.Reader, span keys.Span, from, to hlc.Timestamp
 	if span.IsPoint() {
 		return newerAt(r, span.Key, from, to, txn)
 	}
-	// The time bounds skip blocks that hold nothing newer. What such an iterator returns is
-	// only a candidate (storage.IterOptions); each is read again without them.
-	it, err := r.NewIter(storage.IterOptions{Lower: span.Key, Upper: span.End(), MinVersion: from, MaxVersion: to})
-	if err != nil {
-		return nil, err
-	}
-	n, err := newerIn(it, r, from, to, txn)
-	return n, errors.Join(err, it.Close())
+	var n *Newer
+	err := candidates(r, span, from, to, func(key keys.Key) (more bool, err error) {
+		n, err = newerAt(r, key, from, to, txn)
+		return n == nil, err
+	})
+	return n, err
 }
 
-func newerIn(it *storage.Iterator, r storage.Reader, from, to hlc.Timestamp, txn *kv.Txn) (*Newer, error) {
+// Changed is what Changes found.
+type Changed struct {
+	// Rows are in key order. A deleted key has no Value.
+	Rows []kv.KeyValue
+	// Intents are the foreign ones that the caller must push before it asks again.
+	Intents []Intent
+	// TooMany says that the changes exceed the limit. Rows are then of no use.
+	TooMany bool
+}
+
+// Changes reads, at to, the keys of span that have a version in (from, to].
+//
+// REQUIRES: S7, as NewerVersionExists does; txn has no intents in span.
+func Changes(r storage.Reader, span keys.Span, from, to hlc.Timestamp, txn *kv.Txn, maxBytes int64) (Changed, error) {
+	var c Changed
+	err := candidates(r, span, from, to, func(key keys.Key) (more bool, err error) {
+		got, err := Get(r, key, to, ReadOptions{Txn: txn})
+		switch {
+		case err != nil:
+			return false, err
+		case got.Intent != nil:
+			c.Intents = append(c.Intents, *got.Intent)
+		case from.Less(got.Version):
+			c.Rows = append(c.Rows, kv.KeyValue{Key: key.Clone(), Value: got.Value, Version: got.Version})
+			maxBytes -= int64(len(key) + len(got.Value))
+		}
+		c.TooMany = maxBytes < 0
+		return !c.TooMany && len(c.Intents) < defaultMaxIntents, nil
+	})
+	return c, err
+}
+
+// candidates calls f for the keys of span that may have a version in (from, to], for as long as it asks for
+// more. The key is valid during the call.
+func candidates(r storage.Reader, span keys.Span, from, to hlc.Timestamp, f func(keys.Key) (more bool, err error)) (err error) {
+	// The time bounds skip blocks that hold nothing newer. What such an iterator returns is
+	// only a candidate (storage.IterOptions); f must read each again without them.
+	it, err := r.NewIter(storage.IterOptions{Lower: span.Key, Upper: span.End(), MinVersion: from, MaxVersion: to})
+	if err != nil {
+		return err
+	}
+	defer closeIter(it, &err)
 	var key keys.Key
 	for ok := it.First(); ok; {
 		if v := it.Version(); v.IsEmpty() || v.LessEq(from) || to.Less(v) {
@@ -49,12 +87,12 @@ func newerIn(it *storage.Iterator, r storage.Reader, from, to hlc.Timestamp, txn
 			continue
 		}
 		key = append(key[:0], it.Key()...)
-		if n, err := newerAt(r, key, from, to, txn); n != nil || err != nil {
-			return n, err
+		if more, err := f(key); !more || err != nil {
+			return err
 		}
 		ok = it.NextKey()
 	}
-	return nil, it.Error()
+	return it.Error()
 }
 
 func newerAt(r storage.Reader, key keys.Key, from, to hlc.Timestamp, txn *kv.Txn) (n *Newer, err error) {

@@ -355,6 +355,8 @@ func join(req kv.Request, have, next kv.Response) kv.Response {
 				h.ResumeSpan.EndKey = s.Span.EndKey
 			}
 		}
+	case *kv.RefreshResponse:
+		h.Changed = append(h.Changed, next.(*kv.RefreshResponse).Changed...)
 	case *kv.DeleteRangeResponse:
 		h.Deleted += next.(*kv.DeleteRangeResponse).Deleted
 	case *kv.ResolveIntentResponse:

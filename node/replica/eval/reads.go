@@ -167,10 +167,41 @@ func (e *Env) refresh(r *kv.RefreshRequest, res *Result) (kv.Response, error) {
 		return nil, &kv.InvalidRequestError{Detail: "a refresh outside a transaction"}
 	}
 	to := e.Txn.ReadTimestamp
+	if r.ListBytes > 0 {
+		return e.listChanges(r, to, res)
+	}
 	if err := e.refreshSpan(e.reader(), r.Span, r.From, to, res); err != nil {
 		return nil, err
 	}
 	return &kv.RefreshResponse{}, nil
+}
+
+// listChanges answers a refresh that asks what has changed. It counts as a read of the whole span (S7).
+func (e *Env) listChanges(r *kv.RefreshRequest, to hlcTimestamp, res *Result) (kv.Response, error) {
+	limit := min(r.ListBytes, e.ResponseBytes-e.bytes)
+	got, err := mvcc.Changes(e.reader(), r.Span, r.From, to, e.Txn, limit)
+	switch {
+	case err != nil:
+		return nil, err
+	case e.collected(r.From):
+		return nil, e.collectedError(r.From)
+	case got.TooMany:
+		return nil, &kv.RetryError{Reason: kv.RetrySerializable,
+			Detail: fmt.Sprintf("more than %d bytes of %s were written after it was read at %s", limit, r.Span, r.From)}
+	case len(got.Intents) > 0:
+		res.Intents = append(res.Intents, got.Intents...)
+		return &kv.RefreshResponse{}, nil
+	}
+	for _, row := range got.Rows {
+		e.bytes += int64(len(row.Key) + len(row.Value))
+	}
+	res.Reads = append(res.Reads, Read{Span: r.Span, TS: to, Txn: e.txnID()})
+	return &kv.RefreshResponse{Changed: got.Rows}, nil
+}
+
+func (e *Env) collectedError(from hlcTimestamp) error {
+	return &kv.RetryError{Reason: kv.RetrySerializable,
+		Detail: fmt.Sprintf("what was read at %s can't be checked again: versions up to %s were collected", from, *e.GCThreshold.Load())}
 }
 
 // refreshSpan proves that nothing foreign appeared in span in (from, to] (S8). Where deletions
@@ -181,8 +212,7 @@ func (e *Env) refreshSpan(r storage.Reader, span keys.Span, from, to hlcTimestam
 	case err != nil:
 		return err
 	case newer == nil && from.Less(to) && e.collected(from):
-		return &kv.RetryError{Reason: kv.RetrySerializable,
-			Detail: fmt.Sprintf("what was read at %s can't be checked again: versions up to %s were collected", from, *e.GCThreshold.Load())}
+		return e.collectedError(from)
 	case newer == nil:
 	case newer.Intent != nil:
 		res.Intents = append(res.Intents, *newer.Intent)
