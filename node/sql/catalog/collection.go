@@ -32,6 +32,7 @@ type Collection struct {
 
 	mu      sync.Mutex // see holds.go
 	want    *Want
+	listed  *listed     // see List
 	step    *Collection // see Step
 	pins    map[ID]pin
 	created map[ID]bool             // made by this transaction

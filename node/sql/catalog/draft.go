@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"maps"
@@ -93,20 +94,31 @@ func (c *Collection) scanDescriptors(ctx context.Context, t Txn) ([]kv.KeyValue,
 	if err != nil {
 		return nil, err
 	}
+	drafts, err := c.draftRows(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, own := range drafts {
+		i, found := slices.BinarySearchFunc(rows, own.Key, func(row kv.KeyValue, k keys.Key) int { return bytes.Compare(row.Key, k) })
+		if found {
+			rows[i] = own
+		} else { // it is newer than the snapshot
+			rows = slices.Insert(rows, i, own)
+		}
+	}
+	return rows, nil
+}
+
+// draftRows returns the drafts as if they lay at the descriptors' keys.
+func (c *Collection) draftRows(ctx context.Context) ([]kv.KeyValue, error) {
+	var rows []kv.KeyValue
 	for id := range c.drafts {
 		r, err := c.Query().Get(ctx, c.draftKey(id), false)
 		if err != nil {
 			return nil, err
 		}
-		if !r.Exists {
-			continue
-		}
-		own := kv.KeyValue{Key: descriptorKey(id), Value: r.Value}
-		i, found := slices.BinarySearchFunc(rows, id, func(row kv.KeyValue, id ID) int { return int(int64(idOf(row.Key)) - int64(id)) })
-		if found {
-			rows[i] = own
-		} else { // it is newer than the snapshot
-			rows = slices.Insert(rows, i, own)
+		if r.Exists {
+			rows = append(rows, kv.KeyValue{Key: descriptorKey(id), Value: r.Value})
 		}
 	}
 	return rows, nil

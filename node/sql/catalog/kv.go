@@ -56,9 +56,10 @@ type Txn interface {
 	Isolation() kv.Isolation
 	// Wrote reports whether a scan of the span may return what the transaction itself has written.
 	Wrote(span keys.Span) bool
-	// Unchanged reports whether scans of the spans would return what they did at since, for a transaction
-	// that had not written there. False also where that is not known.
-	Unchanged(ctx context.Context, spans []keys.Span, since hlc.Timestamp) (bool, error)
+	// Changes returns how scans of the spans would differ from those at since of a transaction that had not
+	// written there: committed rows, then the transaction's own, which have no Version. A deleted key has no
+	// Value. known is false if only the scans can tell.
+	Changes(ctx context.Context, spans []keys.Span, since hlc.Timestamp) (rows []kv.KeyValue, known bool, err error)
 	// Unchecked returns the same transaction for reads that take no part in conflict detection:
 	// they see its snapshot and its own writes, and nothing that others write fails it.
 	Unchecked() Txn

@@ -29,16 +29,8 @@ type decodedVersion struct {
 	bytes int
 }
 
-// List is what queries on the catalogs read. Callers change nothing of it.
-type List struct {
-	Descriptors []Descriptor // by ID, but for dropped ones
-	Comments    []Comment
-	// Derived belongs to package pgcatalog: what it makes of the list, by database.
-	Derived sync.Map
-}
-
-// listed is the newest list that this node has read. What lies there stays: others write above the
-// timestamp of a read.
+// listed is a list of what was committed at a timestamp. That stays true: others write above the timestamp
+// of a read.
 type listed struct {
 	*List
 	at hlc.Timestamp
@@ -55,50 +47,77 @@ func tableSpan(table uint32) keys.Span {
 	return keys.Span{Key: p, EndKey: p.PrefixEnd()}
 }
 
-// List returns the catalog as the transaction sees it. As long as nobody changes a large one, the node reads
-// it once.
+// List returns the catalog as the transaction sees it. A node reads a large one once, and then only what
+// has changed since its last list.
 func (c *Collection) List(ctx context.Context) (*List, error) {
+	l, err := c.updateList(ctx)
+	if l == nil && err == nil {
+		l, err = c.readList(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	drafts, err := c.draftRows(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return l.with(drafts, &c.m.decoded)
+}
+
+// updateList makes the transaction's list from an earlier one; nil: it can't.
+func (c *Collection) updateList(ctx context.Context) (*List, error) {
+	t, last := c.Query(), c.m.listed.Load()
+	// Changes lead forward only, and the node's list may have moved past an old snapshot.
+	if c.listed != nil && (last == nil || t.ReadTimestamp().Less(last.at)) {
+		last = c.listed
+	}
+	if last == nil {
+		return nil, nil
+	}
+	rows, known, err := t.Changes(ctx, listSpans, last.at)
+	if err != nil || !known {
+		return nil, err
+	}
+	own := slices.IndexFunc(rows, func(r kv.KeyValue) bool { return r.Version.IsEmpty() })
+	if own < 0 {
+		own = len(rows)
+	}
+	l, err := last.with(rows[:own], &c.m.decoded)
+	if err != nil {
+		return nil, err
+	}
+	c.keepList(l, t.ReadTimestamp())
+	return l.with(rows[own:], &c.m.decoded)
+}
+
+// readList reads the whole catalog.
+func (c *Collection) readList(ctx context.Context) (*List, error) {
 	t := c.Query()
-	if last := c.m.listed.Load(); last != nil && len(c.drafts) == 0 {
-		same, err := t.Unchanged(ctx, listSpans, last.at)
+	var rows []kv.KeyValue
+	for _, span := range listSpans {
+		more, err := t.Scan(ctx, span, 0)
 		if err != nil {
 			return nil, err
 		}
-		if same {
-			c.m.keepList(last.List, t.ReadTimestamp())
-			return last.List, nil
-		}
+		rows = append(rows, more...)
 	}
-	rows, err := c.scanDescriptors(ctx, t)
-	if err != nil {
-		return nil, err
+	l, err := (&List{comments: &commentList{}}).with(rows, &c.m.decoded)
+	if err == nil && !slices.ContainsFunc(listSpans, t.Wrote) {
+		c.keepList(l, t.ReadTimestamp())
 	}
-	found, err := c.m.decoded.decode(rows)
-	if err != nil {
-		return nil, err
-	}
-	l := &List{Descriptors: undropped(found)}
-	if l.Comments, err = Comments(ctx, t); err != nil {
-		return nil, err
-	}
-	bytes := 0
-	for i := range rows {
-		bytes += len(rows[i].Value)
-	}
-	for i := range l.Comments {
-		bytes += len(l.Comments[i].Text)
-	}
-	if bytes >= minListed && bytes <= decodedMax && len(c.drafts) == 0 && !slices.ContainsFunc(listSpans, t.Wrote) {
-		c.m.keepList(l, t.ReadTimestamp())
-	}
-	return l, nil
+	return l, err
 }
 
-// keepList remembers a list that was right at a timestamp, unless a newer one is known.
-func (m *Manager) keepList(l *List, at hlc.Timestamp) {
+// keepList remembers a list that was right at a timestamp: for the transaction, and for the node unless it
+// knows a newer one.
+func (c *Collection) keepList(l *List, at hlc.Timestamp) {
+	c.listed = nil
+	if l.bytes >= minListed && l.bytes <= decodedMax {
+		c.listed = &listed{l, at}
+	}
 	for {
-		last := m.listed.Load()
-		if last != nil && at.LessEq(last.at) || m.listed.CompareAndSwap(last, &listed{l, at}) {
+		last := c.m.listed.Load()
+		if last != nil && at.LessEq(last.at) || c.m.listed.CompareAndSwap(last, c.listed) {
 			return
 		}
 	}
@@ -118,35 +137,19 @@ func undropped(ds []Descriptor) []Descriptor {
 	return out
 }
 
-func (c *decoded) decode(rows []kv.KeyValue) ([]Descriptor, error) {
-	out := make([]Descriptor, len(rows))
-	missing := 0
+// decode returns the descriptor in a row.
+func (c *decoded) decode(row kv.KeyValue) (Descriptor, error) {
 	c.mu.RLock()
-	for i := range rows {
-		if v, ok := c.byID[idOf(rows[i].Key)]; ok && v.since == rows[i].Version {
-			out[i] = v.desc
-		} else {
-			missing++
-		}
-	}
+	v, ok := c.byID[idOf(row.Key)]
 	c.mu.RUnlock()
-	if missing == 0 {
-		return out, nil
+	if ok && v.since == row.Version {
+		return v.desc, nil
 	}
-	for i, r := range rows {
-		if out[i] != nil {
-			continue
-		}
-		d, err := Decode(r.Value)
-		if err != nil {
-			return nil, err
-		}
-		out[i] = d
-		if !r.Version.IsEmpty() { // not the transaction's own write
-			c.keep(idOf(r.Key), decodedVersion{r.Version, d, len(r.Value)})
-		}
+	d, err := Decode(row.Value)
+	if err == nil && !row.Version.IsEmpty() { // not the transaction's own write
+		c.keep(idOf(row.Key), decodedVersion{row.Version, d, len(row.Value)})
 	}
-	return out, nil
+	return d, err
 }
 
 // keep remembers a version, unless a newer one is known: queries on the past are rare.

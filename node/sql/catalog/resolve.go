@@ -377,9 +377,9 @@ func (c *Collection) indexByID(ctx context.Context, db, id ID) (*Relation, error
 	if err != nil {
 		return nil, err
 	}
-	for _, d := range all.Descriptors {
+	for d := range all.Descriptors(db) {
 		t, ok := d.(*Table)
-		if !ok || t.Database != db {
+		if !ok {
 			continue
 		}
 		if ix := t.IndexByID(id); ix != nil {

@@ -20,24 +20,6 @@ func PutComment(ctx context.Context, t Txn, c Comment) error {
 	return t.Put(ctx, k, append([]byte{formatVersion}, c.Text...), blind)
 }
 
-// Comments returns all comments.
-func Comments(ctx context.Context, t Txn) ([]Comment, error) {
-	p := keys.TablePrefix(commentTable)
-	rows, err := t.Scan(ctx, keys.Span{Key: p, EndKey: p.PrefixEnd()}, 0)
-	if err != nil {
-		return nil, err
-	}
-	out := make([]Comment, 0, len(rows))
-	for _, r := range rows {
-		c, err := decodeComment(r.Key, r.Value)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, c)
-	}
-	return out, nil
-}
-
 // DropComments removes all comments on an object and its parts.
 func DropComments(ctx context.Context, t Txn, class, object uint32) error {
 	rows, err := t.Scan(ctx, commentSpan(class, object), 0)

@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"context"
+	"slices"
 	"sort"
 	"strconv"
 	"sync"
@@ -19,8 +20,8 @@ type snapshot struct {
 	tables    []*catalog.Table // of the current database, like the rest
 	sequences []*catalog.Sequence
 	views     []*catalog.View
-	byID      map[catalog.ID]catalog.Descriptor
-	comments  []catalog.Comment
+	byID      map[catalog.ID]catalog.Descriptor // all of the above
+	comments  []catalog.Comment                 // on them and their parts
 	// Made on first use: what functions ask once for each row.
 	indexesOnce, namesOnce sync.Once
 	indexesByID            map[catalog.ID]tableIndex
@@ -57,33 +58,29 @@ func load(ctx context.Context, c *catalog.Collection, db catalog.ID) (*snapshot,
 	if err != nil {
 		return nil, err
 	}
-	if s, ok := l.Derived.Load(db); ok {
-		return s.(*snapshot), nil
-	}
-	s, _ := l.Derived.LoadOrStore(db, newSnapshot(l, db))
-	return s.(*snapshot), nil
+	return l.Derived(db, func() any { return newSnapshot(l, db) }).(*snapshot), nil
 }
 
 func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
-	s := &snapshot{db: db, comments: l.Comments, byID: make(map[catalog.ID]catalog.Descriptor, len(l.Descriptors))}
-	for _, d := range l.Descriptors {
+	s := &snapshot{db: db, byID: map[catalog.ID]catalog.Descriptor{}}
+	for _, d := range slices.AppendSeq(slices.Collect(l.Descriptors(0)), l.Descriptors(db)) {
 		s.byID[d.Head().ID] = d
+		s.comments = append(s.comments, l.Comments(d.Head().ID)...)
 		switch d := d.(type) {
 		case *catalog.Database:
 			s.databases = append(s.databases, d)
-			continue
 		case *catalog.Role:
 			s.roles = append(s.roles, d)
-			continue
-		}
-		if d.Head().Database != db {
-			continue
-		}
-		switch d := d.(type) {
 		case *catalog.Schema:
 			s.schemas = append(s.schemas, d)
 		case *catalog.Table:
 			s.tables = append(s.tables, d)
+			for _, ix := range indexes(d) {
+				s.comments = append(s.comments, l.Comments(ix.ID)...)
+			}
+			for i := range d.Constraints {
+				s.comments = append(s.comments, l.Comments(d.Constraints[i].ID)...)
+			}
 		case *catalog.Sequence:
 			s.sequences = append(s.sequences, d)
 		case *catalog.View:

@@ -89,8 +89,8 @@ func (c catalogTxn) Delete(ctx context.Context, key keys.Key, cond kv.Condition)
 
 func (c catalogTxn) Wrote(span keys.Span) bool { return c.t.Wrote(span) }
 
-func (c catalogTxn) Unchanged(ctx context.Context, spans []keys.Span, since hlc.Timestamp) (bool, error) {
-	return c.t.Unchanged(ctx, spans, since)
+func (c catalogTxn) Changes(ctx context.Context, spans []keys.Span, since hlc.Timestamp) ([]kv.KeyValue, bool, error) {
+	return c.t.Changes(ctx, spans, since)
 }
 
 func (c catalogTxn) Step() { c.t.StepWithin() }

@@ -326,21 +326,27 @@ func (t *Txn) Wrote(span keys.Span) bool {
 	return false
 }
 
-// Unchanged implements catalog.Txn.
-func (t *Txn) Unchanged(_ context.Context, spans []keys.Span, since hlc.Timestamp) (bool, error) {
+// Changes implements catalog.Txn.
+func (t *Txn) Changes(_ context.Context, spans []keys.Span, since hlc.Timestamp) (rows []kv.KeyValue, known bool, err error) {
 	t.db.mu.Lock()
 	defer t.db.mu.Unlock()
-	if t.ts.Less(since) || slices.ContainsFunc(spans, t.Wrote) {
-		return false, nil
+	if t.ts.Less(since) {
+		return nil, false, nil
 	}
-	for k, vs := range t.db.data {
-		for _, v := range vs {
-			if since.LessEq(v.at) && v.at.LessEq(t.ts) && slices.ContainsFunc(spans, func(s keys.Span) bool { return s.Contains(keys.Key(k)) }) {
-				return false, nil
-			}
+	within := func(k string) bool {
+		return slices.ContainsFunc(spans, func(s keys.Span) bool { return s.Contains(keys.Key(k)) })
+	}
+	for k := range t.db.data {
+		if v := t.db.at(k, t.ts); since.LessEq(v.at) && within(k) {
+			rows = append(rows, kv.KeyValue{Key: keys.Key(k), Value: v.value, Version: v.at})
 		}
 	}
-	return true, nil
+	for k, w := range t.writes {
+		if within(k) {
+			rows = append(rows, kv.KeyValue{Key: keys.Key(k), Value: w.value})
+		}
+	}
+	return rows, true, nil
 }
 
 // Unchecked implements catalog.Txn.
