@@ -180,9 +180,10 @@ func TestStartupRole(t *testing.T) {
 		require.NoError(t, err, step.sql)
 		require.Equal(t, step.user, user(r), step.sql)
 	}
-	for _, sql := range []string{"set role postgres", "select set_config('role', 'postgres', false)", "select set_config('ROLE', 'postgres', true)", "set session authorization postgres"} {
+	for _, sql := range []string{"set role postgres", "select set_config('role', 'postgres', false)", "select set_config('ROLE', 'postgres', true)", "set session authorization postgres",
+		"set session authorization gr", "select set_config('Session_Authorization', 'postgres', false)"} {
 		_, err := r.Exec(sqlContext(t), sql)
-		require.Error(t, err, sql)
+		require.Equal(t, "42501", sqlState(t, err), sql)
 	}
 	for _, sql := range []string{"alter role r set role = postgres", "alter database postgres set role = postgres"} {
 		_, _ = admin.Exec(sqlContext(t), sql) // whether it is taken or not

@@ -68,7 +68,7 @@ type Session interface {
 	Path() catalog.Path
 	// User is the current role.
 	User() *catalog.Role
-	// SessionUser is the role that the client connected as.
+	// SessionUser is the role that the client connected as, or that SET SESSION AUTHORIZATION named.
 	SessionUser() catalog.ID
 	// InBlock reports whether the statement is inside an explicit transaction block, or
 	// shares an implicit one with other statements.

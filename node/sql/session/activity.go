@@ -85,7 +85,7 @@ func (e *Engine) Sessions() []catalog.SessionInfo {
 	out := make([]catalog.SessionInfo, 0, len(e.sessions))
 	for s := range e.sessions {
 		a := s.activity.Load()
-		info := catalog.SessionInfo{PID: int32(s.pid), Database: s.database, User: s.sessionUser, DatabaseID: s.databaseID, UserID: s.loginID, Client: s.remote, BackendStart: s.started,
+		info := catalog.SessionInfo{PID: int32(s.pid), Database: s.database, User: s.loginUser, DatabaseID: s.databaseID, UserID: s.loginID, Client: s.remote, BackendStart: s.started,
 			Application: a.application, State: a.state, Query: a.query, TxnStart: a.txnStart, QueryStart: a.queryStart, StateChange: a.changeTime}
 		if t := s.kvActive.Load(); t != nil {
 			info.Txn = t.SentID()
@@ -156,7 +156,7 @@ func (e *Engine) Signal(pid int32, user string, terminate bool) bool {
 	e.mu.Lock()
 	var found *Session
 	for s := range e.sessions {
-		if int32(s.pid) == pid && s.sessionUser == user {
+		if int32(s.pid) == pid && s.loginUser == user {
 			found = s
 		}
 	}

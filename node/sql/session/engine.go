@@ -125,7 +125,7 @@ const connectTimeout = 20 * time.Second
 // Connect implements client.Engine.
 func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Session, error) {
 	s := &Session{
-		eng: e, ctx: ctx, notify: p.Notify, user: p.User, sessionUser: p.User, database: p.Database, pid: p.ProcessID, remote: p.RemoteAddr, terminate: p.Terminate, interrupt: p.Interrupt, deallocateWire: p.Deallocate, keepPortals: p.KeepPortals,
+		eng: e, ctx: ctx, notify: p.Notify, user: p.User, loginUser: p.User, database: p.Database, pid: p.ProcessID, remote: p.RemoteAddr, terminate: p.Terminate, interrupt: p.Interrupt, deallocateWire: p.Deallocate, keepPortals: p.KeepPortals,
 		started: time.Now(), vars: newSettings(), env: types.DefaultEnv(), reported: map[string]string{},
 		named: map[string]*namedStatement{}, cursors: map[string]*cursor{},
 		holds: holdings{budget: exec.NewMemory("session", "--query-memory", e.cfg.QueryMemory, e.memory)},
@@ -153,13 +153,12 @@ func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Se
 
 // startUp gives the session what its client asked for. REQUIRES: identify has succeeded.
 func (s *Session) startUp(ctx context.Context, p client.ConnectParams, db *catalog.Database) error {
-	if p.Reserved && !s.loginSuper {
+	if p.Reserved && !s.role.Superuser {
 		return fatalError(pgerrcode.TooManyConnections, "remaining connection slots are reserved for non-replication superuser connections")
 	}
 	if err := s.eng.checkConnectionLimits(ctx, s.role, db); err != nil {
 		return err
 	}
-	s.vars.defaults["session_authorization"] = p.User
 	if err := s.startupSettings(p.Settings); err != nil {
 		return err
 	}
@@ -198,7 +197,7 @@ func (s *Session) identify(ctx context.Context) (*catalog.Database, error) {
 			WithDetail("User does not have CONNECT privilege."))
 	}
 	s.databaseID, s.loginID, s.roleID, s.role = db.ID, role.ID, role.ID, role
-	s.loginSuper = role.Superuser
+	s.sessionID, s.vars.defaults["session_authorization"] = role.ID, storedRole(role)
 	cluster, err := view.ClusterSettings(ctx)
 	if err != nil {
 		return nil, err

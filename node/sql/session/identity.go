@@ -23,7 +23,7 @@ type functions struct{ s *Session }
 func (f functions) Identity() builtins.Identity {
 	s := f.s
 	return builtins.Identity{
-		User: s.user, SessionUser: s.loginName(s.ctx), Database: s.database, BackendPID: int32(s.pid),
+		User: s.user, SessionUser: s.sessionUser(s.ctx), Database: s.database, BackendPID: int32(s.pid),
 		ServerAddr: s.eng.cfg.SQLAddr, ClientAddr: s.remote, Started: s.started, ServerStarted: s.eng.started,
 	}
 }
@@ -79,7 +79,7 @@ type definer struct {
 
 func (d definer) Catalog() *catalog.Collection { return d.s.catalogView() }
 func (d definer) Path() catalog.Path           { return d.s.catalogPath() }
-func (d definer) SessionUser() catalog.ID      { return d.s.loginID }
+func (d definer) SessionUser() catalog.ID      { return d.s.sessionID }
 func (d definer) User() *catalog.Role          { return d.s.role }
 
 // InBlock implements ddl.Session. A statement that is all of its implicit block may commit by itself.

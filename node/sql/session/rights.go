@@ -50,15 +50,16 @@ func (s *Session) loadRole(ctx context.Context) error {
 	return nil
 }
 
-// loginName is the present name of the role that the client connected as.
-func (s *Session) loginName(ctx context.Context) string {
-	if s.roleID == s.loginID {
+// sessionUser is the present name of the session user.
+func (s *Session) sessionUser(ctx context.Context) string {
+	if s.roleID == s.sessionID {
 		return s.user
 	}
-	if r, err := s.rights().Role(ctx, s.loginID); err == nil && r != nil {
+	if r, err := s.rights().Role(ctx, s.sessionID); err == nil && r != nil {
 		return r.Name
 	}
-	return s.sessionUser
+	name, _ := s.vars.get("session_authorization")
+	return name
 }
 
 // checkAccess refuses what the current role may not do. REQUIRES: loadRole ran.

@@ -22,21 +22,21 @@ import (
 // Session is one client's session. It implements client.Session. Only Cancel is safe for
 // concurrent use.
 type Session struct {
-	eng         *Engine
-	ctx         context.Context // ends when the client is gone
-	notify      client.Notifier
-	user        string // the current role's name, see loadRole
-	sessionUser string // as the client gave it when it connected
-	database    string
-	databaseID  catalog.ID
-	loginID     catalog.ID    // of sessionUser
-	loginSuper  bool          // the session user was a superuser at login
-	roleID      catalog.ID    // the current role: SET ROLE may change it
-	role        *catalog.Role // as the newest transaction saw it
-	pid         uint32
-	remote      string // the client's address
-	terminate   func() // ends the connection
-	interrupt   func() // see client.ConnectParams
+	eng        *Engine
+	ctx        context.Context // ends when the client is gone
+	notify     client.Notifier
+	user       string // the current role's name, see loadRole
+	loginUser  string // as the client gave it when it connected
+	database   string
+	databaseID catalog.ID
+	loginID    catalog.ID    // of loginUser
+	sessionID  catalog.ID    // the session user: SET SESSION AUTHORIZATION may change it
+	roleID     catalog.ID    // the current role: SET ROLE may change it
+	role       *catalog.Role // as the newest transaction saw it
+	pid        uint32
+	remote     string // the client's address
+	terminate  func() // ends the connection
+	interrupt  func() // see client.ConnectParams
 	// deallocateWire drops statements that the protocol prepared; see client.ConnectParams, also for keepPortals.
 	deallocateWire func(name string) bool
 	keepPortals    func(keep func(client.Portal) bool)

@@ -432,7 +432,7 @@ func parseDateStyle(value string) (string, error) {
 
 // display prints a stored value: with the largest unit that fits.
 func display(key, stored string) string {
-	if key == "role" {
+	if isIdentity(key) {
 		_, name, _ := currentRole(stored)
 		return name
 	}

@@ -64,7 +64,7 @@ func (s *Session) variableSet(ctx context.Context, whole *parser.Statement, st *
 		return "SET", s.setMulti(ctx, whole, st)
 	case ast.VariableSetKind_VAR_RESET_ALL:
 		for name := range s.vars.values {
-			if name != "role" { // only RESET ROLE does
+			if !isIdentity(name) { // as in PostgreSQL, each needs a RESET of its own
 				s.vars.assign(name, nil, false)
 			}
 		}
@@ -109,7 +109,8 @@ func (s *Session) variableSet(ctx context.Context, whole *parser.Statement, st *
 // reset gives a parameter the value that the session began with.
 func (s *Session) reset(name string, local bool) error {
 	if isIdentity(name) {
-		name = "role" // the session user never changes
+		s.vars.assign(strings.ToLower(name), nil, local)
+		name = "role" // a session user's role does not outlast it
 	}
 	if _, err := normalize(name, s.defaultOf(name)); err != nil {
 		return err
@@ -131,18 +132,17 @@ func isIdentity(name string) bool {
 }
 
 // setRole runs SET ROLE and SET SESSION AUTHORIZATION; none goes back to the session's user.
-// The value lives in the settings, so that ROLLBACK and SET LOCAL undo it as any other.
+// The values live in the settings, so that ROLLBACK and SET LOCAL undo them as any other.
 func (s *Session) setRole(ctx context.Context, name, role string, local bool) error {
 	stored := "none" // not the default, which is the role that the client connected with
 	switch {
 	case strings.EqualFold(name, "session_authorization"):
-		r, err := s.rights().ResolveRole(ctx, role)
+		r, err := s.mayAuthorize(ctx, role)
 		if err != nil {
 			return err
 		}
-		if r == nil || r.ID != s.loginID {
-			return pgerror.New(pgerrcode.FeatureNotSupported, "SET SESSION AUTHORIZATION is not supported").WithHint("Use SET ROLE.")
-		}
+		user := storedRole(r)
+		s.vars.assign("session_authorization", &user, local)
 	case role != "none":
 		r, err := s.mayBecome(ctx, role)
 		if err != nil {
@@ -155,7 +155,27 @@ func (s *Session) setRole(ctx context.Context, name, role string, local bool) er
 	return nil
 }
 
-// storedRole is the value of the parameter role. It has the ID, because another role may get the name.
+// mayAuthorize returns a role if it may be the session user: the client connected as that role, or as a superuser.
+func (s *Session) mayAuthorize(ctx context.Context, role string) (*catalog.Role, error) {
+	view := s.rights()
+	target, err := view.ResolveRole(ctx, role)
+	if err != nil {
+		return nil, err
+	}
+	if target == nil {
+		return nil, pgerror.New(pgerrcode.InvalidParameterValue, "role %q does not exist", role)
+	}
+	login, err := view.Role(ctx, s.loginID)
+	if err != nil {
+		return nil, err
+	}
+	if target.ID != s.loginID && (login == nil || !login.Superuser) {
+		return nil, pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied to set session authorization %q", role)
+	}
+	return target, nil
+}
+
+// storedRole is the value of role or session_authorization. It has the ID, because another role may get the name.
 // As in PostgreSQL, is_superuser shows what the role was when it was set.
 func storedRole(r *catalog.Role) string { return fmt.Sprintf("%d %t %s", r.ID, r.Superuser, r.Name) }
 
@@ -176,17 +196,17 @@ func (s *Session) mayBecome(ctx context.Context, role string) (*catalog.Role, er
 	if err != nil {
 		return nil, err
 	}
-	login, err := view.Role(ctx, s.loginID)
+	user, err := view.Role(ctx, s.sessionID)
 	if err != nil {
 		return nil, err
 	}
-	if target == nil || login == nil {
+	if target == nil || user == nil {
 		return nil, pgerror.New(pgerrcode.InvalidParameterValue, "role %q does not exist", role)
 	}
-	if login.Superuser || target.ID == login.ID {
+	if user.Superuser || target.ID == user.ID {
 		return target, nil
 	}
-	member, err := view.MemberOf(ctx, login.ID)
+	member, err := view.MemberOf(ctx, user.ID)
 	if err != nil {
 		return nil, err
 	}
@@ -311,9 +331,10 @@ func (s *Session) applySettings() {
 	env.Names = outputNames{s}
 	env.IntervalISO = s.vars.raw("IntervalStyle") == "iso_8601"
 	s.env = &env // values on their way keep the one they started with
-	id, name, superuser := currentRole(s.vars.raw("role"))
-	if id == 0 {
-		id, name, superuser = s.loginID, s.sessionUser, s.loginSuper
+	id, name, superuser := currentRole(s.vars.raw("session_authorization"))
+	s.sessionID = id
+	if role := s.vars.raw("role"); role != "none" {
+		id, name, superuser = currentRole(role)
 	}
 	s.user, s.roleID = name, id
 	s.vars.defaults["is_superuser"] = map[bool]string{true: "on", false: "off"}[superuser]
@@ -387,8 +408,6 @@ func (s *Session) showValue(name string) (string, bool) {
 			return map[bool]string{true: "on", false: "off"}[s.tx.deferrable], true
 		}
 		return s.vars.get("default_transaction_deferrable")
-	case "session_authorization":
-		return s.sessionUser, true
 	}
 	return s.vars.get(name)
 }

@@ -129,7 +129,8 @@ func (l *rowList) Retract() bool              { return false }
 
 // SHOW ALL and pg_settings tell the open block's level, as SHOW does; pg_settings has plain numbers with a unit.
 func TestSettingLists(t *testing.T) {
-	s := &Session{vars: newSettings(), sessionUser: "ann", tx: &transaction{isolation: isolationLevel("repeatable read"), readOnly: true}}
+	s := &Session{vars: newSettings(), tx: &transaction{isolation: isolationLevel("repeatable read"), readOnly: true}}
+	s.vars.defaults["session_authorization"] = "20000 false ann"
 	memory, own := "8192", "x"
 	s.vars.assign("work_mem", &memory, false)
 	s.vars.assign("my.own", &own, false)
