@@ -22,10 +22,14 @@ CREATE TABLE plain (a int, b text, c bool DEFAULT true, d interval);
 INSERT INTO shop.customer (name, email, balance, meta, tags, raw) SELECT 'n' || g, 'e' || g, g * 1.25, jsonb_build_object('k', g), ARRAY['a', 'b"c', NULL], '\x00ff' FROM generate_series(1, 300) g;
 INSERT INTO shop."Order" (customer, note) SELECT g, E'tab\there\nnl \\ back' FROM generate_series(1, 200) g;
 INSERT INTO plain VALUES (1, 'x', false, '1 day 02:03'), (NULL, NULL, NULL, NULL);
-COMMENT ON TABLE plain IS 'what''s plain';`
+COMMENT ON TABLE plain IS 'what''s plain';
+CREATE ROLE lender; CREATE ROLE borrower;
+GRANT SELECT ON plain TO lender WITH GRANT OPTION;
+SET ROLE lender; GRANT SELECT ON plain TO borrower;`
 
 const content = `SELECT (SELECT md5(string_agg(c::text, '' ORDER BY id)) FROM shop.customer c) || (SELECT md5(string_agg(o::text, '' ORDER BY id)) FROM shop."Order" o)
-	|| (SELECT md5(string_agg(p::text, '' ORDER BY a)) FROM plain p) || nextval('shop.customer_id_seq')`
+	|| (SELECT md5(string_agg(p::text, '' ORDER BY a)) FROM plain p) || nextval('shop.customer_id_seq')
+	|| (SELECT relacl::text FROM pg_class WHERE relname = 'plain')`
 
 // TestDumps dumps a database of each server in every format and restores it in both.
 func TestDumps(t *testing.T) {
@@ -35,8 +39,10 @@ func TestDumps(t *testing.T) {
 	servers := map[string]string{"postgres": startPostgres(t), "atoll": e2e.StartCluster(t).DSN(1)}
 	t.Run("settings", func(t *testing.T) { dumpedSettings(t, servers["atoll"], servers["postgres"]) })
 	dir, want := t.TempDir(), ""
+	for _, dsn := range servers {
+		query(t, dsn, dumped) // a dump has no roles: each server needs them before any restore
+	}
 	for from, dsn := range servers {
-		query(t, dsn, dumped)
 		for _, format := range []string{"plain", "custom", "directory"} {
 			file := filepath.Join(dir, from+"."+format)
 			args := []string{"--format", format, "--file", file, "--dbname", dsn}

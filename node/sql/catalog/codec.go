@@ -192,6 +192,9 @@ func decodeACL(acl *[]ACLItem, b []byte) error {
 		}
 		return nil
 	})
+	if a.Grantee == 0 {
+		a.Options = 0 // earlier versions stored grant options for PUBLIC, which a dump could not restore
+	}
 	*acl = append(*acl, a)
 	return err
 }

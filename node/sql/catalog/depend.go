@@ -60,6 +60,7 @@ func needs(d Descriptor) map[ID]bool {
 	role(h.Owner)
 	for _, a := range h.ACL {
 		role(a.Grantee)
+		role(a.Grantor)
 	}
 	switch d := d.(type) {
 	case *Table:

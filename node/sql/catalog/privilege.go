@@ -150,21 +150,23 @@ func (c *Collection) rolesFor(ctx context.Context, role ID, d Descriptor) (map[I
 }
 
 // HasPrivilege reports whether a role has all (or, with any, at least one) of the
-// privileges on an object. Owners and superusers have all of them.
+// privileges on an object. Owners and superusers have all of them. Role 0 is PUBLIC.
 func (c *Collection) HasPrivilege(ctx context.Context, role ID, d Descriptor, want Privilege, anyOf bool) (bool, error) {
 	if role == SuperuserID || role == d.Head().Owner {
 		return true, nil
 	}
-	r, err := c.Role(ctx, role)
-	if err != nil || r == nil {
-		return false, err
-	}
-	if r.Superuser {
-		return true, nil
-	}
-	in, err := c.rolesFor(ctx, role, d)
-	if err != nil {
-		return false, err
+	var in map[ID]bool
+	if role != 0 {
+		r, err := c.Role(ctx, role)
+		if err != nil || r == nil {
+			return false, err
+		}
+		if r.Superuser {
+			return true, nil
+		}
+		if in, err = c.rolesFor(ctx, role, d); err != nil {
+			return false, err
+		}
 	}
 	if in[d.Head().Owner] {
 		return true, nil
@@ -236,21 +238,25 @@ func denied(d Descriptor) error {
 	return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied for %s %s", kindWord(d.Kind()), d.Head().Name)
 }
 
-// CheckOwner fails with 42501 unless the role owns the object, is a member of its owner, or
-// a superuser.
-func (c *Collection) CheckOwner(ctx context.Context, role ID, d Descriptor) error {
+// Owns reports whether the role owns the object, inherits from its owner, or is a superuser.
+func (c *Collection) Owns(ctx context.Context, role ID, d Descriptor) (bool, error) {
 	if role == SuperuserID || role == d.Head().Owner {
-		return nil
+		return true, nil
 	}
 	r, err := c.Role(ctx, role)
 	if err != nil {
-		return err
+		return false, err
 	}
 	if r != nil && r.Superuser {
-		return nil
+		return true, nil
 	}
 	in, err := c.rolesFor(ctx, role, d)
-	if err != nil || in[d.Head().Owner] {
+	return in[d.Head().Owner], err
+}
+
+// CheckOwner fails with 42501 unless the role Owns the object.
+func (c *Collection) CheckOwner(ctx context.Context, role ID, d Descriptor) error {
+	if ok, err := c.Owns(ctx, role, d); ok || err != nil {
 		return err
 	}
 	return pgerror.New(pgerrcode.InsufficientPrivilege, "must be owner of %s %s", kindWord(d.Kind()), d.Head().Name)

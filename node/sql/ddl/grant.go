@@ -13,6 +13,15 @@ import (
 )
 
 func (x *Executor) grant(ctx context.Context, s *ast.GrantStmt) error {
+	if s.Grantor != nil {
+		r, err := x.role(ctx, s.Grantor)
+		if err != nil {
+			return err
+		}
+		if r.ID != x.Session.User().ID {
+			return pgerror.New(pgerrcode.FeatureNotSupported, "grantor must be current user")
+		}
+	}
 	targets, err := x.grantTargets(ctx, s)
 	if err != nil {
 		return err
@@ -50,57 +59,72 @@ func (x *Executor) grant(ctx context.Context, s *ast.GrantStmt) error {
 			}
 			privs |= bit
 		}
-		if err := x.Session.Catalog().CheckOwner(ctx, x.Session.User().ID, d); err != nil {
-			return err
-		}
-		m, err := x.Session.Catalog().Mutable(ctx, d.Head().ID)
-		if err != nil {
-			return err
-		}
-		if m == nil {
-			return &catalog.RestartError{Reason: d.Head().Name + " was dropped"}
-		}
-		changeACL(m, grantees, privs, s.IsGrant, s.GrantOption)
-		if err := x.Session.Catalog().Write(ctx, m); err != nil {
+		if err := x.changeACL(ctx, s, d, grantees, privs); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// changeACL grants or revokes privileges; the owner is the grantor.
-func changeACL(d catalog.Descriptor, grantees []catalog.ID, privs catalog.Privilege, grant, option bool) {
-	h := d.Head()
-	acl := slices.Clone(catalog.EffectiveACL(d))
+// changeACL grants or revokes those of the privileges for which the current role has the grant option.
+func (x *Executor) changeACL(ctx context.Context, s *ast.GrantStmt, d catalog.Descriptor, grantees []catalog.ID, want catalog.Privilege) error {
+	cat, name := x.Session.Catalog(), d.Head().Name
+	// A role that can change nothing gets no lock, with which it could hold up others.
+	grantor, privs, err := cat.Grantor(ctx, x.Session.User(), d, want)
+	if err != nil {
+		return err
+	}
+	if privs != 0 {
+		if d, err = cat.Mutable(ctx, d.Head().ID); err != nil {
+			return err
+		}
+		if d == nil {
+			return &catalog.RestartError{Reason: name + " was dropped"}
+		}
+		// The option may have been revoked before the lock was free.
+		if grantor, privs, err = cat.Grantor(ctx, x.Session.User(), d, want); err != nil {
+			return err
+		}
+	}
+	switch {
+	case privs == 0:
+		x.warnUnchanged(s, "no", name)
+	case privs != want && len(s.Privileges) > 0:
+		x.warnUnchanged(s, "not all", name)
+	}
+	if s.IsGrant && s.GrantOption && slices.Contains(grantees, 0) {
+		return pgerror.New(pgerrcode.InvalidGrantOperation, "grant options can only be granted to roles")
+	}
+	if privs == 0 {
+		return nil
+	}
 	for _, g := range grantees {
-		i := slices.IndexFunc(acl, func(a catalog.ACLItem) bool { return a.Grantee == g && a.Grantor == h.Owner })
-		if i < 0 {
-			if !grant {
-				continue
+		item := catalog.ACLItem{Grantee: g, Grantor: grantor, Privs: privs, Options: privs}
+		if s.IsGrant {
+			if !s.GrantOption {
+				item.Options = 0
 			}
-			acl = append(acl, catalog.ACLItem{Grantee: g, Grantor: h.Owner})
-			i = len(acl) - 1
+			err = cat.Grant(ctx, d, item)
+		} else {
+			if s.GrantOption { // REVOKE GRANT OPTION FOR
+				item.Privs = 0
+			}
+			err = cat.Revoke(ctx, d, item, s.Behavior == ast.DropBehavior_DROP_CASCADE)
 		}
-		a := &acl[i]
-		switch {
-		case grant:
-			a.Privs |= privs
-			if option {
-				a.Options |= privs
-			}
-		case option: // REVOKE GRANT OPTION FOR
-			a.Options &^= privs
-		default:
-			a.Privs &^= privs
-			a.Options &^= privs
+		if err != nil {
+			return err
 		}
 	}
-	acl = slices.DeleteFunc(acl, func(a catalog.ACLItem) bool { return a.Privs == 0 })
-	if len(acl) == 0 {
-		// An empty list means the defaults; the owner's empty entry says "nobody".
-		acl = []catalog.ACLItem{{Grantee: h.Owner, Grantor: h.Owner}}
+	return cat.Write(ctx, d)
+}
+
+// warnUnchanged says that "no" or "not all" privileges on an object were granted or revoked.
+func (x *Executor) warnUnchanged(s *ast.GrantStmt, which, object string) {
+	code, verb := pgerrcode.PrivilegeNotRevoked, "could be revoked"
+	if s.IsGrant {
+		code, verb = pgerrcode.PrivilegeNotGranted, "were granted"
 	}
-	h.ACL = acl
+	x.Session.Notice("WARNING", code, which+" privileges "+verb+` for "`+object+`"`)
 }
 
 func (x *Executor) grantTargets(ctx context.Context, s *ast.GrantStmt) ([]catalog.Descriptor, error) {

@@ -379,7 +379,7 @@ func (x *Executor) roleUnused(ctx context.Context, r *catalog.Role) error {
 		if h.Owner == r.ID {
 			uses = append(uses, fmt.Sprintf("owner of %s %s", catalog.KindWord(d.Kind()), h.Name))
 		}
-		if slices.ContainsFunc(h.ACL, func(a catalog.ACLItem) bool { return a.Grantee == r.ID }) && h.Owner != r.ID {
+		if slices.ContainsFunc(h.ACL, func(a catalog.ACLItem) bool { return a.Grantee == r.ID || a.Grantor == r.ID }) && h.Owner != r.ID {
 			uses = append(uses, fmt.Sprintf("privileges for %s %s", catalog.KindWord(d.Kind()), h.Name))
 		}
 	}

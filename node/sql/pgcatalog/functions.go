@@ -2,7 +2,6 @@ package pgcatalog
 
 import (
 	"context"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -475,94 +474,6 @@ func (f *Functions) Comment(class, object types.OID, column int) (string, bool) 
 		return c, true
 	}
 	return "", false
-}
-
-// roleWays are the ways to have a role that pg_has_role knows.
-var roleWays = []string{"USAGE", "MEMBER", "USAGE WITH GRANT OPTION", "USAGE WITH ADMIN OPTION", "MEMBER WITH GRANT OPTION", "MEMBER WITH ADMIN OPTION"}
-
-// HasPrivilege implements builtins.Catalog.
-func (f *Functions) HasPrivilege(role, class, object types.OID, column int, privilege string) (has, exists bool, err error) {
-	s, err := f.snapshot()
-	if err != nil {
-		return false, false, err
-	}
-	var names []string
-	for _, p := range strings.Split(privilege, ",") {
-		name := strings.ToUpper(strings.TrimSpace(p))
-		if class == types.OIDRegRole && !slices.Contains(roleWays, name) {
-			return false, false, pgerror.New(pgerrcode.InvalidParameterValue, "unrecognized privilege type: %q", strings.TrimSpace(p))
-		}
-		if class != types.OIDRegRole {
-			name = strings.TrimSuffix(name, " WITH GRANT OPTION")
-		}
-		names = append(names, name)
-	}
-	if class == types.OIDRegRole {
-		return f.hasRole(role, catalog.ID(object), names, s)
-	}
-	var want catalog.Privilege
-	for _, p := range names {
-		bit := catalog.ParsePrivilege(p)
-		if bit == 0 {
-			return false, false, pgerror.New(pgerrcode.InvalidParameterValue, "unrecognized privilege type: %q", p)
-		}
-		want |= bit
-	}
-	if _, v := byID()[catalog.ID(object)]; v || catalog.VirtualSchemaName(catalog.ID(object)) != "" || catalog.ID(object) == catalog.ToastSchemaID {
-		ok := want&(catalog.PrivSelect|catalog.PrivUsage) != 0
-		if !ok {
-			r, isRole := s.byID[catalog.ID(role)].(*catalog.Role)
-			ok = isRole && r.Superuser
-		}
-		return ok, true, nil
-	}
-	if class != types.OIDRegClass && class != types.OIDRegNamespace && class != types.OIDOID {
-		r, _ := f.Visible(class, object)
-		return r, r, nil // PostgreSQL's own types and functions: usable by PUBLIC
-	}
-	d := s.byID[catalog.ID(object)]
-	if d == nil {
-		return false, false, nil
-	}
-	ok, err := f.Query.Catalog.HasPrivilege(f.Ctx, catalog.ID(role), d, want, true)
-	return ok, true, err
-}
-
-// hasRole answers pg_has_role: any of the ways to have a role may hold.
-func (f *Functions) hasRole(role types.OID, object catalog.ID, ways []string, s *snapshot) (bool, bool, error) {
-	if _, ok := s.byID[object].(*catalog.Role); !ok {
-		return false, false, nil
-	}
-	if r, ok := s.byID[catalog.ID(role)].(*catalog.Role); ok && r.Superuser {
-		return true, true, nil
-	}
-	member, err := f.Query.Catalog.MemberOf(f.Ctx, catalog.ID(role))
-	if err != nil {
-		return false, true, err
-	}
-	inherited, err := f.Query.Catalog.InheritedBy(f.Ctx, catalog.ID(role))
-	if err != nil {
-		return false, true, err
-	}
-	for _, way := range ways {
-		switch way {
-		case "MEMBER":
-			if member[object] {
-				return true, true, nil
-			}
-		case "USAGE":
-			if inherited[object] {
-				return true, true, nil
-			}
-		default: // WITH ADMIN OPTION
-			for id := range member {
-				if r, ok := s.byID[id].(*catalog.Role); ok && slices.ContainsFunc(r.MemberOf, func(m catalog.Membership) bool { return m.Admin && m.Role == object }) {
-					return true, true, nil
-				}
-			}
-		}
-	}
-	return false, true, nil
 }
 
 // Column implements builtins.Catalog.

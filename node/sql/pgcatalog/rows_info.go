@@ -14,7 +14,7 @@ func init() {
 		"table_constraints": infoTableConstraints, "key_column_usage": infoKeyColumnUsage, "constraint_column_usage": infoConstraintColumnUsage,
 		"constraint_table_usage": infoConstraintTableUsage, "check_constraints": infoCheckConstraints, "sequences": infoSequences,
 		"views": infoViews, "enabled_roles": infoEnabledRoles, "applicable_roles": infoApplicableRoles,
-		"table_privileges": infoTablePrivileges, "role_table_grants": infoTablePrivileges, "referential_constraints": infoReferential,
+		"table_privileges": infoTablePrivileges, "role_table_grants": infoRoleTableGrants, "referential_constraints": infoReferential,
 	}
 }
 
@@ -446,30 +446,6 @@ func infoApplicableRoles(s *scan) error {
 		for _, m := range r.MemberOf {
 			if err := s.row("grantee", r.Name, "role_name", snap.roleName(m.Role), "is_grantable", m.Admin); err != nil {
 				return err
-			}
-		}
-	}
-	return nil
-}
-
-func infoTablePrivileges(s *scan) error {
-	snap, err := s.snapshot()
-	if err != nil {
-		return err
-	}
-	db := snap.databaseName()
-	for _, t := range snap.tables {
-		for _, a := range catalog.EffectiveACL(t) {
-			grantee := "PUBLIC"
-			if a.Grantee != 0 {
-				grantee = snap.roleName(a.Grantee)
-			}
-			for _, p := range a.Privs.Names() {
-				bit := catalog.ParsePrivilege(p)
-				if err := s.row("grantor", snap.roleName(a.Grantor), "grantee", grantee, "table_catalog", db, "table_schema", snap.schemaName(t.Schema),
-					"table_name", t.Name, "privilege_type", p, "is_grantable", a.Options&bit != 0 || a.Grantee == t.Owner, "with_hierarchy", p == "SELECT"); err != nil {
-					return err
-				}
 			}
 		}
 	}

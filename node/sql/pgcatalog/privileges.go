@@ -1,0 +1,144 @@
+package pgcatalog
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/types"
+)
+
+// roleWays are the ways to have a role that pg_has_role knows.
+var roleWays = []string{"USAGE", "MEMBER", "USAGE WITH GRANT OPTION", "USAGE WITH ADMIN OPTION", "MEMBER WITH GRANT OPTION", "MEMBER WITH ADMIN OPTION"}
+
+// HasPrivilege implements builtins.Catalog.
+func (f *Functions) HasPrivilege(role, class, object types.OID, column int, privilege string) (has, exists bool, err error) {
+	s, err := f.snapshot()
+	if err != nil {
+		return false, false, err
+	}
+	var names []string
+	for _, p := range strings.Split(privilege, ",") {
+		name := strings.ToUpper(strings.TrimSpace(p))
+		if class == types.OIDRegRole && !slices.Contains(roleWays, name) {
+			return false, false, pgerror.New(pgerrcode.InvalidParameterValue, "unrecognized privilege type: %q", strings.TrimSpace(p))
+		}
+		names = append(names, name)
+	}
+	if class == types.OIDRegRole {
+		return f.hasRole(role, catalog.ID(object), names, s)
+	}
+	var want, options catalog.Privilege
+	for _, p := range names {
+		name, option := strings.CutSuffix(p, " WITH GRANT OPTION")
+		switch bit := catalog.ParsePrivilege(name); {
+		case bit == 0:
+			return false, false, pgerror.New(pgerrcode.InvalidParameterValue, "unrecognized privilege type: %q", p)
+		case option:
+			options |= bit
+		default:
+			want |= bit
+		}
+	}
+	r, _ := s.byID[catalog.ID(role)].(*catalog.Role)
+	superuser := r != nil && r.Superuser
+	if _, v := byID()[catalog.ID(object)]; v || catalog.VirtualSchemaName(catalog.ID(object)) != "" || catalog.ID(object) == catalog.ToastSchemaID {
+		return superuser || want&(catalog.PrivSelect|catalog.PrivUsage) != 0, true, nil
+	}
+	if class != types.OIDRegClass && class != types.OIDRegNamespace && class != types.OIDOID {
+		exists, _ := f.Visible(class, object)
+		return exists && (superuser || want != 0), exists, nil // PostgreSQL's own types and functions: usable by PUBLIC
+	}
+	d := s.byID[catalog.ID(object)]
+	if d == nil {
+		return false, false, nil
+	}
+	ok, err := f.Query.Catalog.HasPrivilege(f.Ctx, catalog.ID(role), d, want, true)
+	if ok || err != nil || options == 0 || r == nil {
+		return ok, true, err
+	}
+	have, err := f.Query.Catalog.GrantOptions(f.Ctx, r.ID, d)
+	return have&options != 0, true, err
+}
+
+// hasRole answers pg_has_role: any of the ways to have a role may hold.
+func (f *Functions) hasRole(role types.OID, object catalog.ID, ways []string, s *snapshot) (bool, bool, error) {
+	if _, ok := s.byID[object].(*catalog.Role); !ok {
+		return false, false, nil
+	}
+	if r, ok := s.byID[catalog.ID(role)].(*catalog.Role); ok && r.Superuser {
+		return true, true, nil
+	}
+	member, err := f.Query.Catalog.MemberOf(f.Ctx, catalog.ID(role))
+	if err != nil {
+		return false, true, err
+	}
+	inherited, err := f.Query.Catalog.InheritedBy(f.Ctx, catalog.ID(role))
+	if err != nil {
+		return false, true, err
+	}
+	for _, way := range ways {
+		switch way {
+		case "MEMBER":
+			if member[object] {
+				return true, true, nil
+			}
+		case "USAGE":
+			if inherited[object] {
+				return true, true, nil
+			}
+		default: // WITH ADMIN OPTION
+			for id := range member {
+				if r, ok := s.byID[id].(*catalog.Role); ok && slices.ContainsFunc(r.MemberOf, func(m catalog.Membership) bool { return m.Admin && m.Role == object }) {
+					return true, true, nil
+				}
+			}
+		}
+	}
+	return false, true, nil
+}
+
+func infoTablePrivileges(s *scan) error { return s.tableGrants(true) }
+func infoRoleTableGrants(s *scan) error { return s.tableGrants(false) }
+
+// tableGrants emits what the user's roles have granted or were granted, and with public also all grants to PUBLIC.
+func (s *scan) tableGrants(public bool) error {
+	snap, err := s.snapshot()
+	if err != nil {
+		return err
+	}
+	enabled, err := s.q.Catalog.InheritedBy(s.ctx, s.q.User)
+	if err != nil {
+		return err
+	}
+	superuser, err := s.superuser()
+	if err != nil {
+		return err
+	}
+	db := snap.databaseName()
+	for _, t := range snap.tables {
+		for _, a := range catalog.EffectiveACL(t) {
+			if !superuser && !enabled[a.Grantor] && !enabled[a.Grantee] && !(public && a.Grantee == 0) {
+				continue
+			}
+			grantee, owns := "PUBLIC", false
+			if a.Grantee != 0 {
+				grantee = snap.roleName(a.Grantee)
+				if owns, err = s.q.Catalog.Owns(s.ctx, a.Grantee, t); err != nil {
+					return err
+				}
+			}
+			for _, p := range a.Privs.Names() {
+				grantable := owns || a.Options&catalog.ParsePrivilege(p) != 0
+				if err := s.row("grantor", snap.roleName(a.Grantor), "grantee", grantee, "table_catalog", db, "table_schema", snap.schemaName(t.Schema),
+					"table_name", t.Name, "privilege_type", p, "is_grantable", grantable, "with_hierarchy", p == "SELECT"); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
