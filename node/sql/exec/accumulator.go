@@ -36,14 +36,9 @@ func newAccumulator(rt *runtime, c *physical.AggCall, ord *orderer) *accumulator
 		a.seen = map[string]struct{}{}
 	}
 	if len(c.Order) > 0 {
-		a.rows = &sorter{ord: ord, spills: rt.spillsCall(c), rows: store{width: len(c.Order) + len(c.Args)}}
+		a.rows = &sorter{ord: ord, spills: rt.spills(), rows: store{width: len(c.Order) + len(c.Args)}}
 	}
 	return a
-}
-
-// spillsCall reports whether arguments may go to disk.
-func (rt *runtime) spillsCall(c *physical.AggCall) bool {
-	return rt.ec.Temp != nil && !slices.ContainsFunc(c.Args, func(e expr.Expr) bool { return isRecord(e.Type()) })
 }
 
 func (a *accumulator) free(rt *runtime) {
@@ -187,7 +182,7 @@ func (a *accumulator) take(rt *runtime, args []types.Datum) error {
 
 // crowded stops to remember keys.
 func (a *accumulator) crowded(rt *runtime) {
-	if a.unseen == nil && a.seenSize >= minSpill && rt.spillsCall(a.call) {
+	if a.unseen == nil && a.seenSize >= minSpill && rt.spills() {
 		a.unseen = &sorter{ord: byBytes, spills: true, rows: store{width: 1 + len(a.call.Order) + len(a.call.Args)}}
 	}
 }

@@ -218,7 +218,7 @@ func (o *aggOp) find(rt *runtime, row []types.Datum) (*group, error) {
 	}
 	g, err := o.newGroup(rt)
 	if err != nil {
-		if !outOfMemory(err) || o.held < minSpill || !o.spills(rt) {
+		if !outOfMemory(err) || o.held < minSpill || !rt.spills() {
 			return nil, err
 		}
 		o.beginRest(rt)

@@ -2,9 +2,7 @@ package exec
 
 import (
 	"bytes"
-	"slices"
 
-	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -46,11 +44,6 @@ func (r *aggRest) finish(rt *runtime) error {
 // checkEvery is how much an aggregation grows before it looks again whether there is memory.
 const checkEvery = 64 << 10
 
-// spills reports whether rows may go to disk.
-func (o *aggOp) spills(rt *runtime) bool {
-	return rt.spills(o.n.In.Info().Cols) && !slices.ContainsFunc(o.n.Keys, func(e expr.Expr) bool { return isRecord(e.Type()) })
-}
-
 // share puts rows aside if others need the memory.
 func (o *aggOp) share(rt *runtime) error {
 	o.check = o.held + checkEvery
@@ -62,7 +55,7 @@ func (o *aggOp) share(rt *runtime) error {
 		o.held += rt.ownMem - before
 		o.check = o.held + checkEvery
 		return err
-	case !o.spills(rt):
+	case !rt.spills():
 	case o.rest == nil:
 		o.beginRest(rt)
 	case o.held > o.rest.most:

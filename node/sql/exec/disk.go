@@ -6,13 +6,11 @@ import (
 	"errors"
 	"io"
 	"math"
-	"slices"
 
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/cores"
 	"github.com/atolldb/atoll/node/sql/pgerror"
-	"github.com/atolldb/atoll/node/sql/plan/logical"
 	"github.com/atolldb/atoll/node/sql/rowenc"
 	"github.com/atolldb/atoll/node/sql/tempfile"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -35,15 +33,8 @@ func outOfMemory(err error) bool {
 	return errors.As(err, &pe) && pe.Code == pgerrcode.OutOfMemory
 }
 
-// spills reports whether rows of some columns may go to disk. Records would lose the names of
-// their fields there.
-func (rt *runtime) spills(cols []logical.Column) bool {
-	return rt.ec.Temp != nil && !slices.ContainsFunc(cols, func(c logical.Column) bool {
-		return isRecord(c.Typ)
-	})
-}
-
-func isRecord(t types.OID) bool { return t == types.OIDRecord || t == types.OIDRecordArray }
+// spills reports whether rows may go to disk.
+func (rt *runtime) spills() bool { return rt.ec.Temp != nil }
 
 // diskFile is a temporary file in which lists of rows grow side by side.
 type diskFile struct {

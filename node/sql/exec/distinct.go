@@ -28,7 +28,6 @@ type distinctOp struct {
 	in   operator
 	on   []int
 	typ  []types.OID // of on
-	cols []logical.Column
 	seen map[string]struct{}
 	size int64
 	key  []byte
@@ -46,7 +45,7 @@ type distinctOp struct {
 }
 
 func newDistinct(in operator, on []int, cols []logical.Column) *distinctOp {
-	o := &distinctOp{in: in, on: on, cols: cols}
+	o := &distinctOp{in: in, on: on}
 	for _, s := range on {
 		o.typ = append(o.typ, cols[s].Typ)
 	}
@@ -92,7 +91,7 @@ func (o *distinctOp) next(rt *runtime, _ int) (*Batch, error) {
 		if err := o.filter(rt, b); err != nil {
 			return nil, err
 		}
-		if o.parts == nil && rt.mem.scarce(o.size) && rt.spills(o.cols) {
+		if o.parts == nil && rt.mem.scarce(o.size) && rt.spills() {
 			if err := o.divide(rt, b.Width); err != nil {
 				return nil, err
 			}
@@ -127,7 +126,7 @@ func (o *distinctOp) filter(rt *runtime, b *Batch) error {
 		}
 		size := int64(len(o.key)) + 48
 		if err := rt.keep(size); err != nil {
-			if !outOfMemory(err) || o.size < minSpill || !rt.spills(o.cols) {
+			if !outOfMemory(err) || o.size < minSpill || !rt.spills() {
 				return err
 			}
 			if err := o.divide(rt, b.Width); err != nil {
@@ -192,7 +191,7 @@ func (o *distinctOp) nextPart(rt *runtime) (*Batch, error) {
 					on[i] = s + 1
 				}
 			}
-			o.part = &distinctOp{in: o.parts.parts[o.at].scan(), on: on, typ: o.typ, cols: o.cols, level: o.level + 1}
+			o.part = &distinctOp{in: o.parts.parts[o.at].scan(), on: on, typ: o.typ, level: o.level + 1}
 			o.at++
 		}
 		if b, err := o.part.next(rt, maxInt); b != nil || err != nil {

@@ -29,8 +29,7 @@ func (r *returned) add(rt *runtime, exprs []expr.Expr, row []types.Datum) error 
 	}
 	if r.buf == nil {
 		r.buf = make([]types.Datum, len(exprs))
-		r.rows = &spool{rows: store{width: len(exprs)}}
-		r.rows.spills = rt.ec.Temp != nil && !slices.ContainsFunc(exprs, func(e expr.Expr) bool { return isRecord(e.Type()) })
+		r.rows = &spool{spills: rt.spills(), rows: store{width: len(exprs)}}
 	}
 	if err := rt.evalRow(exprs, row, r.buf); err != nil {
 		return err

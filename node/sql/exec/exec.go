@@ -394,7 +394,7 @@ func (rt *runtime) buildNode(n physical.Node) operator {
 	case *physical.FuncScan:
 		return &funcScanOp{n: v}
 	case *physical.ProjectSet:
-		return &projectSetOp{n: v, in: rt.build(v.In), spills: rt.spills(v.Cols)}
+		return &projectSetOp{n: v, in: rt.build(v.In)}
 	case *physical.Filter:
 		return &filterOp{n: v, in: rt.build(v.In)}
 	case *physical.Project:

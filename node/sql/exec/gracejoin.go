@@ -29,10 +29,6 @@ func (p *joinParts) close(rt *runtime) {
 	p.file.close()
 }
 
-func (o *hashJoinOp) spills(rt *runtime) bool {
-	return rt.spills(o.n.L.Info().Cols) && rt.spills(o.n.R.Info().Cols)
-}
-
 // divide puts the table's rows, and all that follow them, on disk.
 func (o *hashJoinOp) divide(rt *runtime) error {
 	f, err := rt.newDiskFile()

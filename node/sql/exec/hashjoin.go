@@ -89,10 +89,10 @@ func (o *hashJoinOp) load(rt *runtime) error {
 		}
 		err := o.insert(rt)
 		held := o.rows.bytes + o.size
-		if err != nil && (!outOfMemory(err) || held < minSpill || !o.spills(rt)) {
+		if err != nil && (!outOfMemory(err) || held < minSpill || !rt.spills()) {
 			return err
 		}
-		if err == nil && (!rt.mem.scarce(held) || !o.spills(rt)) {
+		if err == nil && (!rt.mem.scarce(held) || !rt.spills()) {
 			continue
 		}
 		if o.passes != nil {

@@ -137,11 +137,11 @@ func rowSize(row []types.Datum) int64 {
 	return n
 }
 
-// unpacked is what a row's arrays take beyond its encoding of n bytes: an element has one byte there, or 24.
+// unpacked is what a row's arrays and records take beyond its encoding of n bytes: an element has one byte there, or 24.
 func unpacked(row []types.Datum, n int) int64 {
 	size := int64(0)
 	for i := range row {
-		if row[i].Kind() == types.KindArray {
+		if k := row[i].Kind(); k == types.KindArray || k == types.KindRecord {
 			size += int64(row[i].Size())
 		}
 	}

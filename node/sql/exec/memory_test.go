@@ -134,17 +134,6 @@ func TestSortsSpill(t *testing.T) {
 	require.Zero(t, small.Used()+full.Used()+w.mem.Used())
 }
 
-// A record's field names are not written to disk, and JSON needs them.
-func TestSortsOfRecordsStayInMemory(t *testing.T) {
-	w := newWorld(t)
-	dir, err := tempfile.Open(tempfile.Config{Path: t.TempDir(), Limit: 1 << 30})
-	require.NoError(t, err)
-	const stmt = "select to_json(r) from (select q r from (select g id, repeat('y', %d) s from generate_series(1, 5000) g) q order by s, id) x limit 1"
-	w.temp, w.mem = dir, exec.NewMemory("statement", "", 4<<20, nil)
-	require.Contains(t, w.run(fmt.Sprintf(stmt, 1), nil), `{"id":1,"s":"y"}`)
-	require.Contains(t, w.run(fmt.Sprintf(stmt, 2000), nil), "ERROR 53200")
-}
-
 // TestInsertsGiveMemoryBack: checks and defaults take memory for a batch of rows, not for all.
 func TestInsertsGiveMemoryBack(t *testing.T) {
 	w := newWorld(t)

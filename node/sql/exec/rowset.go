@@ -105,7 +105,7 @@ func (s *rowSet) AddKey(key []byte) (fresh bool, err error) {
 	}
 	size := int64(len(key)) + setKeyBytes
 	err = s.rt.keep(size)
-	switch spills := s.rt.ec.Temp != nil; {
+	switch spills := s.rt.spills(); {
 	case err == nil:
 		s.keys[string(key)] = struct{}{}
 		if s.size += size; spills && s.rt.mem.scarce(s.size) {

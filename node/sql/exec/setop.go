@@ -113,7 +113,7 @@ func (o *setOp) load(rt *runtime) error {
 
 // divisible reports whether dividing what was counted can help: one key stays in one partition.
 func (o *setOp) divisible(rt *runtime) bool {
-	return len(o.count) > 1 && o.level+1 < maxLevel && rt.spills(o.n.Cols)
+	return len(o.count) > 1 && o.level+1 < maxLevel && rt.spills()
 }
 
 // add counts a key n times more.

@@ -232,7 +232,7 @@ func (o *funcScanOp) next(rt *runtime, _ int) (*Batch, error) {
 	if !o.open {
 		o.open = true
 		var err error
-		if o.rows, err = callSets(rt, o.n.Funcs, nil, o.n.Ordinality, rt.spills(o.n.Cols)); err != nil {
+		if o.rows, err = callSets(rt, o.n.Funcs, nil, o.n.Ordinality); err != nil {
 			return nil, err
 		}
 	}
@@ -241,11 +241,11 @@ func (o *funcScanOp) next(rt *runtime, _ int) (*Batch, error) {
 
 // callSets calls set-returning functions over a row, side by side: the shorter ones are
 // filled up with NULLs. The caller frees what is returned, also with an error.
-func callSets(rt *runtime, funcs []*physical.SetFunc, row []types.Datum, ordinality, spills bool) (*spool, error) {
+func callSets(rt *runtime, funcs []*physical.SetFunc, row []types.Datum, ordinality bool) (*spool, error) {
 	lists := make([]*spool, len(funcs))
 	width, n := 0, 0
 	for i, f := range funcs {
-		lists[i] = &spool{spills: spills, rows: store{width: f.Width}}
+		lists[i] = &spool{spills: rt.spills(), rows: store{width: f.Width}}
 		if len(funcs) == 1 && !ordinality {
 			return lists[0], callSet(rt, f, row, lists[0])
 		}
@@ -259,7 +259,7 @@ func callSets(rt *runtime, funcs []*physical.SetFunc, row []types.Datum, ordinal
 	if ordinality {
 		width++
 	}
-	out := &spool{spills: spills, rows: store{width: width}}
+	out := &spool{spills: rt.spills(), rows: store{width: width}}
 	buf := make([]types.Datum, width)
 	for r := range n {
 		at := 0
@@ -327,9 +327,8 @@ type projectSetOp struct {
 	set *spool
 	pos int
 	// loads is how many pages of set were read before this batch.
-	loads  int
-	spills bool
-	out    Batch
+	loads int
+	out   Batch
 }
 
 func (o *projectSetOp) close(rt *runtime) { o.set.free(rt); o.in.close(rt) }
@@ -374,7 +373,7 @@ func (o *projectSetOp) next(rt *runtime, want int) (*Batch, error) {
 		}
 		o.set.free(rt)
 		var err error
-		if o.set, err = callSets(rt, o.n.Funcs, o.b.Row(o.row), false, o.spills); err != nil {
+		if o.set, err = callSets(rt, o.n.Funcs, o.b.Row(o.row), false); err != nil {
 			return nil, err
 		}
 		o.pos, o.loads = 0, 0

@@ -44,7 +44,7 @@ func (o *sortOp) load(rt *runtime) error {
 	k, cols := len(o.n.Keys), o.n.In.Info().Cols
 	o.row = make([]types.Datum, k+len(cols))
 	s := &o.sort
-	s.ord, s.spills, s.rows.width = newOrderer(o.n.Keys), rt.spills(cols), len(o.row)
+	s.ord, s.spills, s.rows.width = newOrderer(o.n.Keys), rt.spills(), len(o.row)
 	for {
 		if err := rt.yield(); err != nil {
 			return err

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/sql/exec"
@@ -190,5 +191,39 @@ func TestSubqueriesSpill(t *testing.T) {
 		"g % 5 = 0 and 'x' || g % 2 > all (select p from " + texts + ")",
 	} {
 		w.spills(t, "select g, "+test+" from generate_series(1, 1000) g", true)
+	}
+}
+
+// Records go to disk in every operator, and come back with the names of their fields, which JSON shows.
+func TestRecordsSpill(t *testing.T) {
+	const rows = "(select g, q r, array[q] a, row(g, q) n from (select g, repeat(md5((g % 4000)::text), 50) s from generate_series(1, 5000) g) q)"
+	deep := "r"
+	for range 63 {
+		deep = "row(array[" + deep + "])"
+	}
+	w := newWorld(t)
+	for _, stmt := range []string{
+		"select to_json(r), to_json(a), to_json(n) from (select * from ROWS x order by r desc offset 4998) y",
+		"select sum(length(to_json(x.r)::text || to_json(y.a)::text)) from ROWS x join ROWS y on x.g = y.g",
+		"select sum(length(to_json(y.n)::text)) from ROWS x join ROWS y on x.g = y.g and x.r = y.r",
+		"select sum(length(to_json(r)::text) * c) from (select r, count(*) c from ROWS x group by r) y",
+		"select sum(length(to_json(a)::text)) from (select distinct a from ROWS x) y",
+		"select sum(length(to_json(r)::text)) from (select r from ROWS x except select r from ROWS y where g > 100) z",
+		"select count(distinct r), count(n order by g desc) from ROWS x",
+		"select sum(length(to_json(l)::text)) from (select lag(r) over (order by g desc) l from ROWS x) y",
+		"with c as materialized ROWS select sum(length(to_json(n)::text)) from c where g > (select min(g) from c)",
+		"select count(d) from (select " + deep + " d from ROWS x where g <= 1000 order by g desc offset 1) y",
+	} {
+		stmt = strings.ReplaceAll(stmt, "ROWS", rows)
+		w.mem, w.temp = exec.NewMemory("statement", "", 1<<30, nil), nil
+		want := w.run(stmt, nil)
+		require.NotContains(t, want, "ERROR")
+		dir, err := tempfile.Open(tempfile.Config{Path: t.TempDir(), Limit: 1 << 30})
+		require.NoError(t, err)
+		w.mem, w.temp = exec.NewMemory("statement", "", 4<<20, nil), dir
+		got := w.run(stmt, nil)
+		assert.True(t, want == got, "%s: %.300s", stmt, got)
+		assert.NotZero(t, dir.Written(), stmt)
+		require.Zero(t, w.mem.Used()+dir.Used(), stmt)
 	}
 }

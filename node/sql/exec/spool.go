@@ -45,7 +45,7 @@ const (
 )
 
 func (rt *runtime) newSpool(cols []logical.Column) *spool {
-	return &spool{spills: rt.spills(cols), rows: store{width: len(cols)}}
+	return &spool{spills: rt.spills(), rows: store{width: len(cols)}}
 }
 
 func (s *spool) append(rt *runtime, row []types.Datum) error {

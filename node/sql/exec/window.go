@@ -75,8 +75,8 @@ func (o *windowOp) load(rt *runtime) error {
 		}
 	}
 	o.res = make([]column, len(o.n.Calls))
-	for i, c := range o.n.Calls {
-		o.res[i].spills, o.res[i].tight = rt.ec.Temp != nil && !isRecord(c.Typ), tight
+	for i := range o.res {
+		o.res[i].spills, o.res[i].tight = rt.spills(), tight
 	}
 	if err := o.divide(rt); err != nil {
 		return err

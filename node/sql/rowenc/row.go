@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"sync"
 
 	"github.com/cockroachdb/apd/v3"
 
@@ -39,7 +40,10 @@ const (
 	rowArray     = 14 // uvarint length, then see appendArray
 	extKind      = 15 // byte kind, uvarint length, bytes
 
-	extRecord = 1
+	extRecord = 1 // per field: uvarint type, tagged value
+	// extNamedRecord has the names first: a uvarint length, and within it each name with its own. Only temporary
+	// files have it: no column of a table is a record.
+	extNamedRecord = 2
 )
 
 // BeginRow starts a row's value; AppendColumn adds to it.
@@ -110,7 +114,11 @@ func appendTagged(dst []byte, delta uint64, d types.Datum) ([]byte, error) {
 	case types.KindArray:
 		return appendSized(tag(rowArray), func(b []byte) ([]byte, error) { return appendArray(b, d.Array()) })
 	case types.KindRecord:
-		return appendSized(append(tag(extKind), extRecord), func(b []byte) ([]byte, error) { return appendRecord(b, d.Record()) })
+		ext := byte(extRecord)
+		if len(d.Record().Names) > 0 {
+			ext = extNamedRecord
+		}
+		return appendSized(append(tag(extKind), ext), func(b []byte) ([]byte, error) { return appendRecord(b, d.Record()) })
 	}
 	return nil, fmt.Errorf("rowenc: datum kind %d has no row encoding", d.Kind())
 }
@@ -182,6 +190,14 @@ func appendArray(dst []byte, a *types.Array) ([]byte, error) {
 
 func appendRecord(dst []byte, r *types.Record) ([]byte, error) {
 	var err error
+	if len(r.Names) > 0 {
+		dst, _ = appendSized(dst, func(b []byte) ([]byte, error) {
+			for _, name := range r.Names {
+				b = appendString(b, name)
+			}
+			return b, nil
+		})
+	}
 	for i, v := range r.Values {
 		dst = binary.AppendUvarint(dst, uint64(r.Types[i]))
 		if dst, err = appendTagged(dst, 0, v); err != nil {
@@ -201,6 +217,9 @@ type Column struct {
 // Decoder decodes some columns of rows. Make one per plan; it may be used concurrently.
 type Decoder struct {
 	cols []Column // by ID
+	// names has the field names of records by their encoding. Rows share them, as they did before they were written.
+	mu    sync.Mutex
+	names map[string][]string
 }
 
 // NewDecoder takes the wanted columns in any order; no ID twice.
@@ -244,7 +263,7 @@ func (d *Decoder) decode(value []byte, out []types.Datum, presentOnly bool) erro
 			cols = cols[1:]
 		}
 		if len(cols) > 0 && uint64(cols[0].ID) == id {
-			v, rest, ok := decodeValue(b, head&15, 0)
+			v, rest, ok := d.decodeValue(b, head&15, 0)
 			if !ok {
 				return errRow(value)
 			}
@@ -326,7 +345,7 @@ func skipValue(b []byte, kind uint64) ([]byte, bool) {
 }
 
 // decodeValue reads one payload; depth counts arrays and records around it.
-func decodeValue(b []byte, kind uint64, depth int) (types.Datum, []byte, bool) {
+func (d *Decoder) decodeValue(b []byte, kind uint64, depth int) (types.Datum, []byte, bool) {
 	switch kind {
 	case rowNull:
 		return types.Null, b, true
@@ -360,17 +379,17 @@ func decodeValue(b []byte, kind uint64, depth int) (types.Datum, []byte, bool) {
 			return types.Null, nil, false
 		}
 		v, rest, ok := sized(b[1:])
-		if !ok || b[0] != extRecord {
+		if !ok || b[0] != extRecord && b[0] != extNamedRecord {
 			return types.Null, nil, false
 		}
-		d, ok := decodeRecord(v, depth+1)
-		return d, rest, ok
+		out, ok := d.decodeRecord(v, b[0] == extNamedRecord, depth+1)
+		return out, rest, ok
 	}
 	v, rest, ok := sized(b)
 	if !ok {
 		return types.Null, nil, false
 	}
-	var d types.Datum
+	var out types.Datum
 	switch kind {
 	case rowString:
 		return types.AliasString(v), rest, true
@@ -379,15 +398,15 @@ func decodeValue(b []byte, kind uint64, depth int) (types.Datum, []byte, bool) {
 	case rowBytes:
 		return types.NewBytes(v), rest, true
 	case rowNumeric:
-		d, ok = decodeNumeric(v)
+		out, ok = decodeNumeric(v)
 	case rowInterval:
-		d, ok = decodeInterval(v)
+		out, ok = decodeInterval(v)
 	case rowArray:
-		d, ok = decodeArray(v, depth+1)
+		out, ok = d.decodeArray(v, depth+1)
 	default:
 		ok = false
 	}
-	return d, rest, ok
+	return out, rest, ok
 }
 
 func decodeNumeric(b []byte) (types.Datum, bool) {
@@ -427,11 +446,11 @@ func decodeInterval(b []byte) (types.Datum, bool) {
 }
 
 const (
-	maxDepth = 64 // arrays and records inside each other
+	maxDepth = 2*types.MaxRecordDepth + 1 // arrays and records inside each other: they may take turns
 	maxDims  = 6
 )
 
-func decodeArray(b []byte, depth int) (types.Datum, bool) {
+func (d *Decoder) decodeArray(b []byte, depth int) (types.Datum, bool) {
 	elem, n := binary.Uvarint(b)
 	if n <= 0 || elem > math.MaxUint32 || depth > maxDepth {
 		return types.Null, false
@@ -461,13 +480,13 @@ func decodeArray(b []byte, depth int) (types.Datum, bool) {
 		}
 		b = rest
 	}
-	vals, ok := decodeList(b, int(count), depth)
+	vals, ok := d.decodeList(b, int(count), depth)
 	a.Values = vals
 	return types.NewArray(a), ok
 }
 
 // decodeList reads count tagged values that fill b.
-func decodeList(b []byte, count, depth int) ([]types.Datum, bool) {
+func (d *Decoder) decodeList(b []byte, count, depth int) ([]types.Datum, bool) {
 	var vals []types.Datum
 	if count > 0 {
 		vals = make([]types.Datum, count)
@@ -476,7 +495,7 @@ func decodeList(b []byte, count, depth int) ([]types.Datum, bool) {
 		if len(b) == 0 || b[0] > 15 {
 			return nil, false
 		}
-		v, rest, ok := decodeValue(b[1:], uint64(b[0]), depth)
+		v, rest, ok := d.decodeValue(b[1:], uint64(b[0]), depth)
 		if !ok {
 			return nil, false
 		}
@@ -485,17 +504,26 @@ func decodeList(b []byte, count, depth int) ([]types.Datum, bool) {
 	return vals, len(b) == 0
 }
 
-func decodeRecord(b []byte, depth int) (types.Datum, bool) {
+func (d *Decoder) decodeRecord(b []byte, named bool, depth int) (types.Datum, bool) {
 	if depth > maxDepth {
 		return types.Null, false
 	}
 	r := &types.Record{}
+	if named {
+		list, rest, ok := sized(b)
+		if !ok {
+			return types.Null, false
+		}
+		if r.Names, b = d.fieldNames(list), rest; r.Names == nil {
+			return types.Null, false
+		}
+	}
 	for len(b) > 0 {
 		oid, n := binary.Uvarint(b)
 		if n <= 0 || oid > math.MaxUint32 || len(b) == n || b[n] > 15 {
 			return types.Null, false
 		}
-		v, rest, ok := decodeValue(b[n+1:], uint64(b[n]), depth)
+		v, rest, ok := d.decodeValue(b[n+1:], uint64(b[n]), depth)
 		if !ok {
 			return types.Null, false
 		}
@@ -503,4 +531,26 @@ func decodeRecord(b []byte, depth int) (types.Datum, bool) {
 		b = rest
 	}
 	return types.NewRecord(r), true
+}
+
+// fieldNames decodes the names of a record's fields; nil if they are damaged.
+func (d *Decoder) fieldNames(list []byte) []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if names, ok := d.names[string(list)]; ok {
+		return names
+	}
+	var names []string
+	for b := list; len(b) > 0; {
+		name, rest, ok := sized(b)
+		if !ok {
+			return nil
+		}
+		names, b = append(names, string(name)), rest
+	}
+	if d.names == nil {
+		d.names = map[string][]string{}
+	}
+	d.names[string(list)] = names
+	return names
 }

@@ -205,6 +205,12 @@ func TestRecordAndLongPayload(t *testing.T) {
 	require.NoError(t, NewDecoder([]Column{{ID: 1, Slot: 0}, {ID: 2, Slot: 1}}).Decode(row, out))
 	require.Equal(t, types.Text(types.OIDRecord, rec, nil), types.Text(types.OIDRecord, out[0], nil))
 	require.Equal(t, int64(5), out[1].Int())
+	require.Nil(t, out[0].Record().Names)
+	rec.Record().Names = []string{"n", "list"}
+	row, err = AppendRow(nil, []int16{1, 2}, []types.Datum{rec, types.NewInt(5)})
+	require.NoError(t, err)
+	require.NoError(t, NewDecoder([]Column{{ID: 1, Slot: 0}}).Decode(row, out))
+	require.Equal(t, rec.Record().Names, out[0].Record().Names)
 	out[1] = types.Null
 	require.NoError(t, NewDecoder([]Column{{ID: 2, Slot: 1}}).Decode(row, out), "a record that nobody wants is skipped")
 	require.Equal(t, int64(5), out[1].Int())
@@ -252,6 +258,10 @@ func TestDecodeAllocatesNothing(t *testing.T) {
 func FuzzDecodeRow(f *testing.F) {
 	ids, _, vals := sampleRow(f)
 	row, err := AppendRow(nil, ids, vals)
+	require.NoError(f, err)
+	f.Add(row)
+	named := types.NewRecord(&types.Record{Types: []types.OID{types.OIDInt4}, Values: []types.Datum{types.NewInt(1)}, Names: []string{"n"}})
+	row, err = AppendRow(nil, []int16{1}, []types.Datum{named})
 	require.NoError(f, err)
 	f.Add(row)
 	for i := range ids {

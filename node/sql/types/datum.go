@@ -70,14 +70,13 @@ type Record struct {
 	depth  int32    // how many records lie within each other, this one included
 }
 
-// maxRecordDepth bounds what code that follows records down needs of the stack, which ends the process when it is full.
-// Rows on disk hold no more either.
-const maxRecordDepth = 64
+// MaxRecordDepth bounds what code that follows records down needs of the stack, which ends the process when it is full.
+const MaxRecordDepth = 64
 
 // CheckDepth refuses a record with too many others within each other.
 func (r *Record) CheckDepth() error {
-	if r.depth > maxRecordDepth {
-		return pgerror.New(pgerrcode.StatementTooComplex, "%d records lie within each other, the limit is %d", r.depth, maxRecordDepth).
+	if r.depth > MaxRecordDepth {
+		return pgerror.New(pgerrcode.StatementTooComplex, "%d records lie within each other, the limit is %d", r.depth, MaxRecordDepth).
 			WithHint("Collect the values in an array or in jsonb.")
 	}
 	return nil
