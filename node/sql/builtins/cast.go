@@ -14,6 +14,11 @@ import (
 // where the function has no implementation (then Supported is false). Casts through the text
 // form (method i) are IOCast. Length coercion (typmod) is types.ApplyTypmod, apart.
 func (c *Cast) Eval() Eval {
+	if c.Wraps() {
+		return func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
+			return types.NewInt(int64(uint32(a[0].Int()))), nil
+		}
+	}
 	switch c.Method {
 	case 'f':
 		if c.Source == c.Target {
@@ -26,18 +31,18 @@ func (c *Cast) Eval() Eval {
 	case 'i':
 		return IOCast(c.Source, c.Target)
 	}
-	// Binary-coercible in PostgreSQL, where int4 and oid are the same 4 bytes: here oid is unsigned.
-	switch {
-	case c.Source == types.OIDInt4 && unsigned32(c.Target):
-		return func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-			return types.NewInt(int64(uint32(a[0].Int()))), nil
-		}
-	case c.Target == types.OIDInt4 && unsigned32(c.Source):
+	if c.Target == types.OIDInt4 && unsigned32(c.Source) { // the inverse of Wraps
 		return func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 			return types.NewInt(int64(int32(a[0].Int()))), nil
 		}
 	}
 	return nil
+}
+
+// Wraps reports whether the cast turns negative numbers into large ones. In PostgreSQL int4 and oid are the same
+// 4 bytes, so pg_cast names no function for int4, and for int2 the one that makes an int4. Here oid is unsigned.
+func (c *Cast) Wraps() bool {
+	return (c.Source == types.OIDInt2 || c.Source == types.OIDInt4) && unsigned32(c.Target)
 }
 
 func unsigned32(oid types.OID) bool {

@@ -96,3 +96,13 @@ SELECT to_jsonb(date '0044-03-15 BC'), to_jsonb(timestamp '2024-01-01'), to_json
 SELECT to_jsonb('x');
 SELECT 'a'::char(3) + 1;
 SELECT format_type(1042, NULL), format_type(1042, -1), format_type(1042, 7), format_type(1700, 655366);
+
+-- A negative int2 becomes a large oid, as an int4 does.
+CREATE TABLE oids (o oid PRIMARY KEY, i int2);
+INSERT INTO oids VALUES (4294967295, -1), (65535, 3), (3, 4), ((-2)::int2, 5);
+SELECT (-1)::int2::oid, (-1)::int2::regclass::int8, (-32768)::int2::regtype::oid, '{-1}'::int2[]::oid[], (-1)::int2 = 4294967295::oid;
+SELECT o, o IN (SELECT i FROM oids), i IN (SELECT o FROM oids) FROM oids ORDER BY o;
+SELECT o FROM oids WHERE o IN (SELECT i FROM oids) ORDER BY o;
+SELECT o FROM oids WHERE i IN (SELECT o FROM oids) ORDER BY o;
+SELECT o FROM oids WHERE o = ANY ('{-1}'::int2[]) OR o = (-2)::int2 ORDER BY o;
+SELECT a.o, b.i FROM oids a JOIN oids b ON a.o = b.i ORDER BY 1;

@@ -172,13 +172,13 @@ func tableCast(from, to types.OID) (castPath, castContext, bool) {
 	case 'a':
 		ctx = assignment
 	}
-	switch c.Method {
-	case 'b':
+	switch {
+	case c.Method == 'b' || c.Wraps():
 		if f := c.Eval(); f != nil {
 			return castPath{kind: pathEval, eval: expr.Fn(f)}, ctx, true
 		}
 		return castPath{kind: pathRelabel}, ctx, true
-	case 'i':
+	case c.Method == 'i':
 		return castPath{kind: pathIO}, ctx, true
 	}
 	return castPath{kind: pathFunc, proc: c.Proc}, ctx, true
