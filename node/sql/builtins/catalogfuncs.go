@@ -243,6 +243,9 @@ func sizeFuncs(r *registry) {
 			if err != nil || !exists {
 				return types.Null, err
 			}
+			if len(a) > 1 {
+				return forkSize(a[1].Str(), n)
+			}
 			if minusTable {
 				table, _, err := c.Size(class, object, false)
 				if err != nil {
@@ -257,6 +260,18 @@ func sizeFuncs(r *registry) {
 	r.fn(size(types.OIDRegClass, true, false), "pg_total_relation_size")
 	r.fn(size(types.OIDRegClass, true, true), "pg_indexes_size")
 	r.fn(size(types.OIDOID, true, false), "pg_database_size_oid", "pg_database_size_name")
+}
+
+// forkSize returns the size of one of a relation's files in PostgreSQL. Here all data counts as the main one.
+func forkSize(fork string, size int64) (types.Datum, error) {
+	switch fork {
+	case "main":
+		return types.NewInt(size), nil
+	case "fsm", "vm", "init":
+		return types.NewInt(0), nil
+	}
+	return types.Null, pgerror.New(pgerrcode.InvalidParameterValue, "invalid fork name").
+		WithHint(`Valid fork names are "main", "fsm", "vm", and "init".`)
 }
 
 func nameFuncs(r *registry) {

@@ -17,8 +17,6 @@ import (
 type Functions struct {
 	Ctx   context.Context
 	Query *catalog.VirtualQuery
-	// SizeOf returns the bytes that a table's data takes; nil: what ANALYZE found.
-	SizeOf func(ctx context.Context, table catalog.ID) (int64, error)
 
 	err error
 }
@@ -499,48 +497,4 @@ func (f *Functions) Column(tableOID types.OID, name string) (int, error) {
 		return int(c.ID), nil
 	}
 	return 0, missing(t.Name)
-}
-
-// Size implements builtins.Catalog.
-func (f *Functions) Size(class, object types.OID, indexesToo bool) (int64, bool, error) {
-	s, err := f.snapshot()
-	if err != nil {
-		return 0, false, err
-	}
-	size := func(id catalog.ID) (int64, error) {
-		if f.SizeOf == nil {
-			st, err := f.Query.Catalog.Statistics(f.Ctx, id)
-			if err != nil || st == nil {
-				return 0, err
-			}
-			return st.Bytes, nil
-		}
-		return f.SizeOf(f.Ctx, id)
-	}
-	if class == types.OIDRegClass {
-		if byID()[catalog.ID(object)] != nil {
-			return 0, true, nil
-		}
-		if _, _, ok := s.relation(catalog.ID(object)); !ok {
-			return 0, false, nil
-		}
-		n, err := size(catalog.ID(object))
-		return n, true, err
-	}
-	d, ok := s.byID[catalog.ID(object)].(*catalog.Database)
-	if !ok {
-		return 0, false, nil
-	}
-	if d.ID != s.db {
-		return 0, true, nil // its tables are not in this snapshot
-	}
-	var sum int64
-	for _, t := range s.tables {
-		n, err := size(t.ID)
-		if err != nil {
-			return 0, true, err
-		}
-		sum += n
-	}
-	return sum, true, nil
 }

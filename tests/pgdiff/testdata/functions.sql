@@ -191,3 +191,20 @@ CREATE TABLE fic (r real CHECK (r IN (0.5)), s real CHECK (s NOT IN (0.1)), i in
 INSERT INTO fic VALUES (0.5, 0.1, 1, 1, 3);
 INSERT INTO fic (i, v) VALUES (1, 1);
 SELECT pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'fic'::regclass ORDER BY conname;
+
+-- Sizes differ from PostgreSQL's, but they follow the rows without ANALYZE.
+CREATE TABLE sized (id int PRIMARY KEY, v text);
+CREATE INDEX sized_v ON sized (v);
+SELECT pg_relation_size('sized');
+BEGIN;
+INSERT INTO sized VALUES (1, 'a');
+SELECT pg_relation_size('sized') > 0;
+COMMIT;
+SELECT pg_relation_size('sized') > 0, pg_relation_size('sized_v') > 0, pg_table_size('sized') > 0, pg_indexes_size('sized') > 0, pg_database_size(current_database()) > 0;
+SELECT pg_total_relation_size('sized') = pg_table_size('sized') + pg_indexes_size('sized'), pg_relation_size('sized', 'main') > 0, pg_relation_size('sized', 'fsm');
+SELECT pg_relation_size('sized', 'other');
+INSERT INTO sized SELECT g, repeat(md5(g::text), 10) FROM generate_series(2, 10000) g;
+ANALYZE sized;
+SELECT pg_relation_size('sized') > 3000000, pg_relation_size('sized_v') > 3000000;
+TRUNCATE sized;
+SELECT pg_relation_size('sized');
