@@ -1,6 +1,7 @@
 package pgdiff
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -38,6 +39,18 @@ func TestDumps(t *testing.T) {
 	}
 	servers := map[string]string{"postgres": startPostgres(t), "atoll": e2e.StartCluster(t).DSN(1)}
 	t.Run("settings", func(t *testing.T) { dumpedSettings(t, servers["atoll"], servers["postgres"]) })
+	t.Run("empty", func(t *testing.T) {
+		for name, dsn := range servers {
+			query(t, dsn, "CREATE DATABASE empty")
+			for _, db := range []string{"empty", "template1"} {
+				file := filepath.Join(t.TempDir(), db)
+				tool(t, "pg_dump", "--file", file, "--dbname", dsn+"&dbname="+db)
+				dump, err := os.ReadFile(file)
+				require.NoError(t, err)
+				require.NotContains(t, string(dump), "SCHEMA public", "%s of %s", db, name)
+			}
+		}
+	})
 	dir, want := t.TempDir(), ""
 	for _, dsn := range servers {
 		query(t, dsn, dumped) // a dump has no roles: each server needs them before any restore

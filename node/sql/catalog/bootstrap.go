@@ -51,8 +51,10 @@ func EnsureBootstrap(ctx context.Context, db DB) error {
 				return err
 			}
 		}
-		if err := PutComment(ctx, t, Comment{ClassOID: ClassOIDSchema, Object: uint32(PublicSchemaID), Text: "standard public schema"}); err != nil {
-			return err
+		for _, id := range []ID{PublicSchemaID, template1PublicID, template0PublicID} {
+			if err := PutComment(ctx, t, PublicSchemaComment(id)); err != nil {
+				return err
+			}
 		}
 		for id, text := range map[ID]string{
 			PostgresDatabaseID: "default administrative connection database",
@@ -116,6 +118,12 @@ func NewPublicSchema(id, database ID) *Schema {
 		{Grantee: 0, Grantor: owner, Privs: PrivUsage},
 	}
 	return s
+}
+
+// PublicSchemaComment returns the comment of a new schema public. pg_dump expects this text, and writes a
+// COMMENT statement for any other.
+func PublicSchemaComment(id ID) Comment {
+	return Comment{ClassOID: ClassOIDSchema, Object: uint32(id), Text: "standard public schema"}
 }
 
 // DatabaseOwnerRole is pg_database_owner, of which each database's owner is a member in it.

@@ -163,8 +163,10 @@ func (x *Executor) createDatabase(ctx context.Context, s *ast.CreatedbStmt) erro
 	if !ok {
 		return duplicate(pgerrcode.DuplicateDatabase, "database", d.Name)
 	}
-	_, err = cat.Create(ctx, catalog.NewPublicSchema(id+1, id))
-	return err
+	if _, err := cat.Create(ctx, catalog.NewPublicSchema(id+1, id)); err != nil {
+		return err
+	}
+	return catalog.PutComment(ctx, cat.Txn(), catalog.PublicSchemaComment(id+1))
 }
 
 // templateEmpty refuses a template that has something in it: copying is not built yet.
