@@ -60,6 +60,15 @@ func TestCodecRoundTrip(t *testing.T) {
 	require.ErrorContains(t, err, "upgrade")
 }
 
+// Earlier versions stored grant options for PUBLIC, which PostgreSQL refuses in a dump.
+func TestPublicHasNoGrantOptions(t *testing.T) {
+	old := sample()
+	old.ACL[0].Grantee = 0
+	got, err := catalog.Decode(catalog.Encode(old))
+	require.NoError(t, err)
+	require.Equal(t, []catalog.ACLItem{{Grantor: 10, Privs: 3}}, got.Head().ACL)
+}
+
 func FuzzDecode(f *testing.F) {
 	f.Add(catalog.Encode(sample()))
 	f.Add([]byte{1, 4, 8})
