@@ -271,6 +271,7 @@ func TestHoldersOfATable(t *testing.T) {
 		"lock t in share mode":                                             "t ShareLock",
 		"lock t in share mode; lock t":                                     "t AccessExclusiveLock",
 		"alter table t add column n int":                                   "t AccessExclusiveLock",
+		"lock t in share mode; savepoint s; lock t; rollback to s":         "t ShareLock",
 		"savepoint s; lock t; rollback to s":                               "",
 	} {
 		mustExec(t, holder, "begin; "+held)

@@ -64,8 +64,7 @@ type Collection struct {
 	maxStall    func() time.Duration // see LimitStalls
 	lockMode    func() LockMode      // see NameLocks
 	moreFollows func() bool          // see MoreFollows
-	beside      map[ID]bool          // of those in locked: readers go on
-	modes       map[ID]LockMode      // of those in locked: what pg_locks shows
+	modes       map[ID]LockMode      // of those in locked
 
 	filling []uint64   // SchemaLock.Holder of each Fresh
 	owed    map[ID]pin // see owe
@@ -207,12 +206,11 @@ func (c *Collection) getOwn(ctx context.Context, id ID) (Descriptor, error) {
 }
 
 // withoutNewIndexes returns a definition without the indexes that the transaction has made, if others may have
-// written between its snapshot and the lock. Such an index holds the newest rows, not those of the snapshot. A
-// serializable transaction finds that out when it commits.
+// written between its snapshot and the lock. Such an index holds the newest rows, not those of the snapshot.
 func (c *Collection) withoutNewIndexes(d Descriptor) Descriptor {
 	t, ok := d.(*Table)
 	was := c.was[d.Head().ID]
-	if !ok || was == nil || !c.changed[t.ID] || c.t.Isolation() != kv.Snapshot || !c.t.ReadTimestamp().Less(c.free[t.ID]) {
+	if !ok || was == nil || !c.changed[t.ID] || c.t.Isolation() == kv.ReadCommitted || !c.t.ReadTimestamp().Less(c.free[t.ID]) {
 		return d
 	}
 	return t.from(was, was)
@@ -493,7 +491,7 @@ func (c *Collection) Finish(ctx context.Context, committed bool) {
 		awaited = awaited && locked[id] != 0
 	}
 	c.mu.Lock()
-	c.locked, c.beside, c.modes = nil, nil, nil
+	c.locked, c.modes = nil, nil
 	c.mu.Unlock()
 	c.Reset()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)

@@ -64,7 +64,7 @@ func TestHiddenCycle(t *testing.T) {
 // Waiters share the answer of the sessions, but two looks at the same one confirm nothing.
 func TestDeadlocksAreThereTwice(t *testing.T) {
 	asked := 0
-	m := &Manager{}
+	m := NewManager(Config{})
 	m.KnowSessions(func(context.Context) []SessionInfo { asked++; return nil })
 	one, other := &waiter{c: &Collection{m: m}}, &waiter{c: &Collection{m: m}}
 	one.rec.Txn, other.rec.Txn = kv.TxnID{1}, kv.TxnID{2}

@@ -247,26 +247,22 @@ func (c *Collection) leaveOld(d Descriptor) bool {
 	return true
 }
 
-func (c *Collection) setLocked(id ID, holder uint64, readers bool) {
-	mode := max(c.modes[id], c.statementMode(), Share)
-	if readers {
-		mode = min(mode, Exclusive)
-	} else {
-		mode = AccessExclusive
-	}
+func (c *Collection) setLocked(id ID, holder uint64, mode LockMode) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.locked == nil {
-		c.locked, c.beside, c.modes = map[ID]uint64{}, map[ID]bool{}, map[ID]LockMode{}
+		c.locked, c.modes = map[ID]uint64{}, map[ID]LockMode{}
 	}
-	c.locked[id], c.beside[id], c.modes[id] = holder, readers, mode
+	c.locked[id], c.modes[id] = holder, mode
 }
+
+// admitsReaders reports whether others may read an object that is locked in this mode.
+func (m LockMode) admitsReaders() bool { return m != 0 && m < AccessExclusive }
 
 func (c *Collection) dropLocked(id ID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.locked, id)
-	delete(c.beside, id)
 	delete(c.modes, id)
 	delete(c.since, id)
 	delete(c.free, id)

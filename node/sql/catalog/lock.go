@@ -32,7 +32,7 @@ func (c *Collection) Lock(ctx context.Context, id ID) error { return c.lock(ctx,
 func (c *Collection) LockRows(ctx context.Context, id ID) error { return c.lock(ctx, id, true) }
 
 func (c *Collection) lock(ctx context.Context, id ID, readers bool) error {
-	if c.created[id] || c.locked[id] != 0 && (readers || !c.beside[id]) {
+	if c.created[id] || c.locked[id] != 0 && (readers || !c.modes[id].admitsReaders()) {
 		return nil
 	}
 	if c.base[id] != 0 || c.loose[id] || c.shared[id] != (definition{}) {
@@ -45,10 +45,7 @@ func (c *Collection) lock(ctx context.Context, id ID, readers bool) error {
 			return err
 		}
 	}
-	var found Name // under which the statement has found the object
-	if p, ok := c.pins[id]; ok {
-		found = nameOf(p.desc)
-	}
+	found := c.pins[id].desc // as the statement has found the object; nil if it has not looked
 	unpin := func() {
 		if p, ok := c.pins[id]; ok && !slices.Contains(c.fresh, id) {
 			c.owe(p) // what the transaction did under the old version commits together with the new one
@@ -67,8 +64,8 @@ func (c *Collection) lock(ctx context.Context, id ID, readers bool) error {
 	}
 	giveBack := c.t.Trial()
 	now, err := c.enter(ctx, id, got)
-	if err == nil && found != (Name{}) && nameOf(now) != found {
-		err = &RestartError{Reason: found.Name + " was renamed"} // the statement may mean another object now
+	if err == nil && found != nil {
+		err = sameTarget(found, now)
 	}
 	if err != nil {
 		// Nobody would know that this transaction holds it, itself included.
@@ -86,12 +83,28 @@ func (c *Collection) lock(ctx context.Context, id ID, readers bool) error {
 		}
 		c.free[id] = got.past
 	}
-	if c.setLocked(id, got.holder, readers); readers {
+	mode := AccessExclusive
+	if readers {
+		mode = min(max(c.statementMode(), Share), Exclusive)
+	}
+	if c.setLocked(id, got.holder, mode); readers {
 		// The descriptor itself stays free: Lock writes it from outside the transaction.
 		giveBack(ctx, descriptorKey(id))
 	}
 	if c.loose[id] {
 		return c.hold(ctx, id)
+	}
+	return nil
+}
+
+// sameTarget checks that what a statement has decided before its wait for a lock still holds: which object its
+// name means, and that the role may change or lock it. Other changes need no second try.
+func sameTarget(found, now Descriptor) error {
+	switch was, is := found.Head(), now.Head(); {
+	case nameOf(found) != nameOf(now):
+		return &RestartError{Reason: was.Name + " was renamed"}
+	case was.Owner != is.Owner || !slices.Equal(was.ACL, is.ACL):
+		return &RestartError{Reason: "the rights on " + was.Name + " have changed"}
 	}
 	return nil
 }
@@ -176,9 +189,11 @@ func (c *Collection) enter(ctx context.Context, id ID, got granted) (Descriptor,
 	if d == nil || d.Head().State != DescOffline || d.Head().Lock == nil || d.Head().Lock.Holder != got.holder {
 		return nil, &RestartError{Reason: "a schema lock was lost"}
 	}
-	// The statement has checked rights and names by the older definition. If the rows still fit, it can run again.
 	if used, owes := c.owed[id]; owes && used.outdatedBy(d) {
-		return nil, errRedefined(d)
+		if !sameRows(used.desc, d) {
+			return nil, errUpgradeLost(d)
+		}
+		return nil, errRedefined(d) // the statement can run again, by the new definition
 	}
 	return d, c.settle(d)
 }
@@ -193,6 +208,9 @@ var errDrainLimit = errors.New("schema lock: waited too long")
 // errBusy: transactions still use the version before the offline one.
 var errBusy = errors.New("schema lock: the object is in use")
 
+// errYielded: a user of the object wants the lock too, and goes first.
+var errYielded = errors.New("schema lock: another transaction goes first")
+
 // lockRequest is a transaction's request for a schema lock, over all its tries.
 type lockRequest struct {
 	c       *Collection
@@ -201,6 +219,7 @@ type lockRequest struct {
 	unpin   func()        // releases the transaction's own uses of the object
 	stall   time.Duration // how long the next try may keep new statements waiting
 	overlap bool          // long transactions have kept the object in use, one after another
+	passed  int           // how often another lock went first; see maxPassed
 }
 
 func (m *Manager) lock(ctx context.Context, req *lockRequest) (granted, error) {
@@ -208,12 +227,15 @@ func (m *Manager) lock(ctx context.Context, req *lockRequest) (granted, error) {
 	for {
 		got, err := m.tryLock(ctx, req)
 		switch {
+		case errors.Is(err, errYielded):
+			req.passed++
+			continue
 		case err == nil || !errors.Is(err, errBusy):
 			return got, err
 		case !m.patient() && time.Since(start) > drainLimit:
 			return got, inUse()
 		}
-		req.stall = min(2*req.stall, req.c.stallLimit())
+		req.stall, req.passed = min(2*req.stall, req.c.stallLimit()), 0
 	}
 }
 
@@ -236,15 +258,16 @@ func (m *Manager) tryLock(ctx context.Context, req *lockRequest) (got granted, e
 		if own != 0 && (h.State != DescOffline || h.Lock == nil || h.Lock.Holder != own) {
 			return got, &RestartError{Reason: "a schema lock was lost"}
 		}
+		req.unpin()
 		if h.State == DescOffline && own == 0 {
 			if err := m.awaitUnlock(ctx, c, h); err != nil {
 				return got, err
 			}
+			req.passed++
 			ready = false
 			continue
 		}
-		req.unpin()
-		if !ready {
+		if !ready && req.passed < maxPassed {
 			waited, err := m.awaitUsers(ctx, req, h.Name)
 			if err != nil {
 				return got, err
@@ -316,8 +339,8 @@ func (m *Manager) drain(ctx context.Context, req *lockRequest) (hlc.Timestamp, e
 	w := req.c.waits(u)
 	defer w.end(ctx)
 	past, err := m.waitForRecords(ctx, req.stall, w, func(r *leaseRecord) bool { return r.blocks(u) }, func() error { return errBusy })
-	if err == nil && m.passesUpgrade(ctx, req) {
-		err = errBusy
+	if err == nil && m.yields(ctx, req) {
+		err = errYielded
 	}
 	if err != nil {
 		return hlc.Timestamp{}, err

@@ -109,7 +109,7 @@ func NewManager(cfg Config) *Manager {
 	m := &Manager{
 		cfg: cfg, wake: make(chan struct{}, 1), gc: make(chan struct{}, 1), syncing: make(chan struct{}, 1),
 		cache: map[ID]*cached{}, names: map[Name]Entry{}, used: map[held]int{}, stats: map[ID]*Statistics{},
-		changed: make(chan struct{}), serial: rand.Uint64(),
+		changed: make(chan struct{}), serial: rand.Uint64(), answer: answer{turn: make(chan struct{}, 1)},
 		// A later life of the node must not take an earlier one's work for its own.
 		holders: rand.Uint64() >> 1, active: map[uint64]bool{},
 		loads: prometheus.NewCounter(prometheus.CounterOpts{Name: "atoll_catalog_descriptor_loads_total",

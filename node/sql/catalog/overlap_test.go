@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/jackc/pgerrcode"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -212,22 +211,34 @@ func TestLockYieldsToALateUser(t *testing.T) {
 	})
 }
 
-// TestTwoUsersWantTheLock: each waits for the other, as in PostgreSQL.
-func TestTwoUsersWantTheLock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newSessions(t)
-		defer s.close()
-		id := s.create(t, "t")
-		first, _ := s.begin(t, 0, id)
-		second, _ := s.begin(t, 1, id)
-		defer s.end(first)
-		locked := make(chan error, 1)
-		go func() { locked <- first.Lock(t.Context(), id) }()
-		time.Sleep(100 * time.Millisecond)
-		var pe *pgerror.Error
-		require.ErrorAs(t, second.Lock(t.Context(), id), &pe)
-		require.Equal(t, pgerrcode.DeadlockDetected, pe.Code)
-		s.end(second)
-		require.NoError(t, <-locked)
-	})
+// TestLockAmongUpgrades: clients write to a table and then lock it, again and again. They all make progress, and so
+// does a change that only wants the lock.
+func TestLockAmongUpgrades(t *testing.T) {
+	for clients := 1; clients <= 3; clients++ {
+		synctest.Test(t, func(t *testing.T) {
+			s := newSessions(t)
+			defer s.close()
+			id := s.create(t, "t")
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			for i := range clients {
+				wg.Go(func() {
+					blocks := 0
+					for start := time.Now(); time.Since(start) < 10*time.Second; blocks++ {
+						col, _ := s.begin(t, i, id)
+						time.Sleep(50 * time.Millisecond)
+						assert.NoError(t, col.LockRows(t.Context(), id))
+						time.Sleep(50 * time.Millisecond)
+						s.end(col)
+					}
+					assert.Greater(t, blocks, 10)
+				})
+			}
+			time.Sleep(time.Second)
+			change := s.beginIdle(0)
+			defer s.end(change)
+			change.LimitWaits(func() time.Duration { return 5 * time.Second })
+			require.NoError(t, change.Lock(t.Context(), id))
+		})
+	}
 }

@@ -3,6 +3,10 @@ package catalog
 import (
 	"bytes"
 	"context"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
 // A transaction that takes an object for itself must let go of the version that it used until then, or
@@ -54,6 +58,13 @@ func errRedefined(d Descriptor) error {
 	return &RestartError{Reason: "the definition of " + d.Head().Name + " changed after the transaction wrote to it"}
 }
 
+// errUpgradeLost ends a deadlock: the transaction waited for the lock of a change that waited for the transaction.
+func errUpgradeLost(d Descriptor) error {
+	return pgerror.New(pgerrcode.DeadlockDetected, "deadlock detected").
+		WithDetail("The transaction used %q and then waited to lock it. Another one waited for it, and has changed the definition.", d.Head().Name).
+		WithHint("Run the transaction again; lock the table before its first use.")
+}
+
 // outdatedBy reports whether the object's definition has changed since the pinned version.
 func (p pin) outdatedBy(now Descriptor) bool { return p.desc.Head().Version < now.Head().defined() }
 
@@ -74,6 +85,7 @@ func rowDefinition(d Descriptor) []byte {
 		for i := range t.Columns {
 			col := &t.Columns[i]
 			col.Default, col.StatTarget, col.ACL = "", 0, nil
+			col.Sequence, col.Owns = 0, nil
 		}
 		t.Primary.Name, t.Primary.Options = "", nil
 		for i := range t.Indexes {

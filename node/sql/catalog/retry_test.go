@@ -6,11 +6,13 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/jackc/pgerrcode"
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
 // TestRetryAfterChange: a statement can run again under a new definition, unless an earlier one wrote rows that
@@ -64,7 +66,13 @@ func retryAfterChange(t *testing.T, change func(*catalog.Table), wrote, locks, r
 		return err
 	}
 	err = statement()
-	require.True(t, catalog.IsRestart(err), "%v", err)
+	var pe *pgerror.Error
+	if locks && !retries {
+		require.ErrorAs(t, err, &pe)
+		require.Equal(t, pgerrcode.DeadlockDetected, pe.Code)
+	} else {
+		require.True(t, catalog.IsRestart(err), "%v", err)
+	}
 
 	require.Equal(t, retries, col.PrepareRetry(t.Context(), sp))
 	if !retries {

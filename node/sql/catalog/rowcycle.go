@@ -3,7 +3,6 @@ package catalog
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/atolldb/atoll/node/kv"
@@ -34,7 +33,7 @@ func (m *Manager) knownSessions() func(context.Context) []SessionInfo {
 
 // answer is what the cluster's sessions told last. All waiters of a node share it: hundreds may wait for one table.
 type answer struct {
-	mu       sync.Mutex
+	turn     chan struct{} // a lock of which the wait can be canceled
 	asked    time.Time
 	sessions []SessionInfo
 }
@@ -42,8 +41,12 @@ type answer struct {
 // askSessions returns what the cluster's sessions hold and wait for. They were asked after since.
 func (m *Manager) askSessions(ctx context.Context, ask func(context.Context) []SessionInfo, since time.Time) []SessionInfo {
 	a := &m.answer
-	a.mu.Lock()
-	defer a.mu.Unlock()
+	select {
+	case a.turn <- struct{}{}:
+		defer func() { <-a.turn }()
+	case <-ctx.Done():
+		return nil
+	}
 	if a.asked.After(since) {
 		return a.sessions
 	}

@@ -11,7 +11,7 @@ import (
 // Savepoint is what a transaction had locked at some point.
 type Savepoint struct {
 	locked map[ID]uint64
-	beside map[ID]bool
+	modes  map[ID]LockMode
 	uses   map[ID]bool
 }
 
@@ -24,7 +24,10 @@ func (c *Collection) Savepoint() Savepoint {
 	for id := range c.used {
 		uses[id] = true
 	}
-	return Savepoint{maps.Clone(c.locked), maps.Clone(c.beside), uses}
+	for id := range c.owed {
+		uses[id] = true
+	}
+	return Savepoint{maps.Clone(c.locked), maps.Clone(c.modes), uses}
 }
 
 // PrepareRetry lets a READ COMMITTED statement that began at sp and failed with a RestartError see the newest
@@ -55,9 +58,9 @@ func (c *Collection) UnlockSince(ctx context.Context, sp Savepoint) {
 		case !c.m.works(holder): // lost; the commit must find out
 		case sp.locked[id] != holder:
 			c.unlock(ctx, id, sp.uses[id])
-		case sp.beside[id] && !c.beside[id]:
+		case sp.modes[id].admitsReaders() && !c.modes[id].admitsReaders():
 			c.m.letReadersIn(ctx, id, holder)
-			c.setLocked(id, holder, true)
+			c.setLocked(id, holder, sp.modes[id])
 			c.forgetChange(id)
 		}
 	}
@@ -67,6 +70,7 @@ func (c *Collection) UnlockSince(ctx context.Context, sp Savepoint) {
 	for _, id := range slices.Collect(maps.Keys(c.pins)) {
 		if !sp.uses[id] {
 			c.releaseUses(id)
+			delete(c.used, id)
 		}
 	}
 }

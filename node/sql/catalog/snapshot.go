@@ -86,7 +86,14 @@ func (c *Collection) forSnapshot(ctx context.Context, now Descriptor) (Descripto
 		c.then[id] = then
 	}
 	t, ok := now.(*Table)
-	if !ok || then == nil { // a new table has no rows in the snapshot
+	if !ok {
+		return now, nil
+	}
+	if then == nil {
+		// A new table has no rows in the snapshot. Only an index that the transaction has made would show some.
+		if was := c.was[id]; was != nil {
+			return t.from(was, was), nil
+		}
 		return now, nil
 	}
 	old, ok := then.(*Table)

@@ -19,7 +19,9 @@ import (
 // transaction therefore delays the lock and nobody else. So do long transactions that overlap.
 //
 // A user may itself ask for the lock. It releases its version then (owed.go), but stays listed as upgrading,
-// and others let it go first. PostgreSQL does the same: the other order would have to abort the user.
+// and others let it go first. PostgreSQL does the same: in the other order, the user's rows may no longer fit.
+// Two such users do not wait for each other, and the faster one wins. New users can begin all the time, so a
+// request lets others pass only maxPassed times.
 //
 // Safety depends on none of this. A node that does not answer, or a use that is not listed, costs a try that
 // stalls others for a bounded time. The lease records decide when the lock is held (SAFETY S27).
@@ -30,6 +32,8 @@ const (
 	firstStall = 250 * time.Millisecond
 	// defaultStall is that limit if none is set.
 	defaultStall = time.Second
+	// maxPassed is how often other locks may go first after a request was ready. Then it tries at once.
+	maxPassed = 3
 )
 
 // LimitStalls sets the source of the longest time for which a lock that is not held yet keeps new statements
@@ -56,11 +60,10 @@ func (m *Manager) usersOf(ctx context.Context, req *lockRequest) users {
 		return users{}
 	}
 	want := Hold{ID: req.id, Version: anyVersion, Reads: req.readers}
-	own, owes := req.c.owed[req.id]
 	out := users{serials: map[uint64]bool{}}
 	for _, s := range m.askSessions(ctx, ask, time.Now()) {
 		for _, h := range s.Holds {
-			if want.waitsFor(h) && !(owes && h.Serial == own.serial) {
+			if want.waitsFor(h) && !(req.upgrades() && h.Version == upgrading) {
 				out.serials[h.Serial] = true
 				out.upgrades = out.upgrades || h.Version == upgrading
 			}
@@ -91,7 +94,7 @@ func (m *Manager) awaitUsers(ctx context.Context, req *lockRequest, name string)
 				m.cfg.Logger.Warn("a schema change waits because long transactions overlap; raise atoll.max_schema_stall in its session to let it go first",
 					"object", req.id, "name", name, "took", lasted, "limit", limit)
 			}
-		} else if !now.upgrades {
+		} else {
 			req.stall = min(max(req.stall, 2*lasted), limit)
 			break
 		}
@@ -120,11 +123,45 @@ func (m *Manager) outwait(ctx context.Context, req *lockRequest, w *waiter, firs
 	}
 }
 
-// passesUpgrade reports whether a lock that has drained would pass a user that wants the lock too. That user
-// is listed before it releases its version, so this look can't miss it. Of two such users, the faster one wins.
-func (m *Manager) passesUpgrade(ctx context.Context, req *lockRequest) bool {
-	_, upgrades := req.c.owed[req.id]
-	return !upgrades && m.usersOf(ctx, req).upgrades
+// upgrades reports whether earlier statements of the transaction have used the object.
+func (req *lockRequest) upgrades() bool {
+	_, owes := req.c.owed[req.id]
+	return owes
+}
+
+// yields reports whether a lock that has drained should let a user go first that wants the lock too. That user
+// is listed before it releases its version, so only a node that answers late can hide it.
+func (m *Manager) yields(ctx context.Context, req *lockRequest) bool {
+	if req.upgrades() || req.passed >= maxPassed {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, firstStall) // the object is offline
+	defer cancel()
+	return m.usersOf(ctx, req).upgrades
+}
+
+// AwaitPresentUsers waits until the transactions that use an object now have ended. An online change calls it
+// before its first step, so that those can still change or lock the object themselves. With besideReaders,
+// it does not wait for uses that only read. It fails with a RestartError if the object has another name or
+// other rights than d after the wait. REQUIRES: the transaction does not use the object.
+func (c *Collection) AwaitPresentUsers(ctx context.Context, d Descriptor, besideReaders bool) error {
+	return c.waiting(ctx, func(ctx context.Context) error {
+		req := &lockRequest{c: c, id: d.Head().ID, readers: besideReaders}
+		first := c.m.usersOf(ctx, req)
+		if len(first.serials) == 0 {
+			return ctx.Err()
+		}
+		w := c.waits(use{id: req.id, version: anyVersion, besideReaders: besideReaders})
+		defer w.end(ctx)
+		if _, _, err := c.m.outwait(ctx, req, w, first); err != nil {
+			return err
+		}
+		now, err := c.m.stored(ctx, req.id)
+		if err != nil {
+			return err
+		}
+		return sameTarget(d, now.Desc)
+	})
 }
 
 // explain adds the next step to a lock timeout that overlapping transactions have caused.

@@ -126,7 +126,7 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 			return true, err
 		}
 		con := scratch.Constraints[len(scratch.Constraints)-1]
-		return true, x.buildOnline(ctx, t, &scratch.Indexes[len(scratch.Indexes)-1], &con)
+		return true, x.buildOnline(ctx, t, &scratch.Indexes[len(scratch.Indexes)-1], &con, false)
 	case ast.AlterTableType_AT_DropConstraint:
 		con := t.ConstraintByName(cmd.Name)
 		if con == nil || con.Kind != catalog.UniqueConstraint {
@@ -137,8 +137,7 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 				return false, err
 			}
 		}
-		cat.Reset()
-		return true, cat.Manager().RemoveIndex(ctx, t.ID, con.Index, cat.LockTimeout())
+		return true, x.removeOnline(ctx, t, con.Index, false)
 	}
 	return false, nil
 }

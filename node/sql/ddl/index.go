@@ -29,7 +29,7 @@ func (x *Executor) createIndex(ctx context.Context, s *ast.IndexStmt) error {
 		return err
 	}
 	if s.Concurrent {
-		return x.buildOnline(ctx, t, ix, nil)
+		return x.buildOnline(ctx, t, ix, nil, true)
 	}
 	return x.addIndex(ctx, t, ix, nil)
 }
@@ -160,7 +160,7 @@ func (x *Executor) addIndex(ctx context.Context, t *catalog.Table, ix *catalog.I
 		}
 		return b.enterNames(ctx)
 	}
-	return x.buildOnline(ctx, t, ix, con)
+	return x.buildOnline(ctx, t, ix, con, false)
 }
 
 // smallTable is up to how many rows a table's indexes are built while the transaction has the table for
@@ -214,11 +214,17 @@ func refit(from, to *catalog.Table, ix *catalog.Index) error {
 
 // buildOnline adds an index while traffic runs (SAFETY S27): delete-only, write-only,
 // backfill, public, each its own version, published once no node uses the version before
-// the last. The client's transaction takes no part in it.
-func (x *Executor) buildOnline(ctx context.Context, from *catalog.Table, ix *catalog.Index, con *catalog.Constraint) error {
+// the last. The client's transaction takes no part in it. As in PostgreSQL, the build
+// begins after the table's present writers unless it is concurrent.
+func (x *Executor) buildOnline(ctx context.Context, from *catalog.Table, ix *catalog.Index, con *catalog.Constraint, concurrent bool) error {
 	cat, table := x.Session.Catalog(), from.ID
 	m := cat.Manager()
 	cat.Reset() // its pins would hold the changes up
+	if !concurrent {
+		if err := cat.AwaitPresentUsers(ctx, from, true); err != nil {
+			return err
+		}
+	}
 	b, err := m.BeginBuild(ctx, table, ix.ID)
 	if err != nil {
 		return err
@@ -331,8 +337,7 @@ func (x *Executor) dropIndex(ctx context.Context, t *catalog.Table, index catalo
 			}
 		}
 		if !free {
-			cat.Reset()
-			return cat.Manager().RemoveIndex(ctx, t.ID, index, cat.LockTimeout())
+			return x.removeOnline(ctx, t, index, concurrent)
 		}
 	}
 	m, err := x.lockedTable(ctx, t, true)
@@ -351,4 +356,16 @@ func (x *Executor) dropIndex(ctx context.Context, t *catalog.Table, index catalo
 	m.DeleteIndex(index)
 	cat.NeedsCleanup()
 	return cat.Write(ctx, m)
+}
+
+// removeOnline drops an index while traffic runs. It begins after the table's present users unless it is concurrent.
+func (x *Executor) removeOnline(ctx context.Context, t *catalog.Table, index catalog.ID, concurrent bool) error {
+	cat := x.Session.Catalog()
+	cat.Reset() // its pins would hold the changes up
+	if !concurrent {
+		if err := cat.AwaitPresentUsers(ctx, t, false); err != nil {
+			return err
+		}
+	}
+	return cat.Manager().RemoveIndex(ctx, t.ID, index, cat.LockTimeout())
 }

@@ -182,3 +182,101 @@ a ALTER TABLE t$ ADD COLUMN x int
 a COMMIT
 b SELECT * FROM t$
 b SELECT relacl IS NULL FROM pg_class WHERE relname = 't$'
+
+-- Rights after a wait: the table has another owner when DROP TABLE gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& DROP TABLE t$
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$
+
+-- Rights after a wait: the table has another owner when ALTER TABLE DROP COLUMN gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& ALTER TABLE t$ DROP COLUMN v
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$
+
+-- Rights after a wait: the table has another owner when ALTER TABLE RENAME COLUMN gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& ALTER TABLE t$ RENAME COLUMN v TO w
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$
+
+-- Rights after a wait: the table has another owner when TRUNCATE gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& TRUNCATE t$
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$
+
+-- Rights after a wait: the table has another owner when CREATE INDEX gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& CREATE INDEX ON t$ (v)
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$
+
+-- Rights after a wait: the table has another owner when DROP INDEX gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& DROP INDEX i$
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$
+
+-- Rights after a wait: the table has another owner when LOCK gets its turn.
+a CREATE ROLE old$; CREATE ROLE new$; GRANT CREATE ON SCHEMA public TO old$; CREATE TABLE t$ (k int, v int); CREATE INDEX i$ ON t$ (k); ALTER TABLE t$ OWNER TO old$
+a BEGIN
+a INSERT INTO t$ VALUES (1, 1)
+b SET ROLE old$
+b& BEGIN; LOCK t$
+a& ALTER TABLE t$ OWNER TO new$; COMMIT
+a
+b
+b ROLLBACK
+b RESET ROLE
+a REVOKE CREATE ON SCHEMA public FROM old$
+a SELECT * FROM t$

@@ -139,7 +139,70 @@ a BEGIN
 a INSERT INTO t$ VALUES (1)
 b BEGIN
 b INSERT INTO t$ VALUES (2)
-a& TRUNCATE t$
-b& TRUNCATE t$
+a& TRUNCATE t$; COMMIT
+b& TRUNCATE t$; COMMIT
 a
 b
+
+-- Lock upgrade: two blocks that have read the table lock it in turn.
+a CREATE TABLE t$ (n int)
+a BEGIN %
+a LOCK t$ IN ACCESS SHARE MODE
+b BEGIN %
+b LOCK t$ IN ACCESS SHARE MODE
+a& LOCK t$ IN EXCLUSIVE MODE; COMMIT
+b& LOCK t$ IN EXCLUSIVE MODE; COMMIT
+a
+b
+
+-- Lock upgrade: GRANT by a block goes before a waiting CREATE INDEX.
+a CREATE TABLE t$ (n int); CREATE INDEX i$ ON t$ (n)
+a INSERT INTO t$ SELECT generate_series(1, 200)
+a BEGIN
+a INSERT INTO t$ VALUES (0)
+b& CREATE INDEX j$ ON t$ (n)
+a& GRANT SELECT ON t$ TO PUBLIC; COMMIT
+a
+b
+b SELECT count(*) FROM pg_indexes WHERE tablename = 't$'
+b SELECT n FROM t$ WHERE n = 0
+
+-- Lock upgrade: ALTER TABLE by a block goes before a waiting CREATE INDEX.
+a CREATE TABLE t$ (n int); CREATE INDEX i$ ON t$ (n)
+a INSERT INTO t$ SELECT generate_series(1, 200)
+a BEGIN
+a INSERT INTO t$ VALUES (0)
+b& CREATE INDEX j$ ON t$ (n)
+a& ALTER TABLE t$ ADD COLUMN w int; COMMIT
+a
+b
+b SELECT count(*) FROM pg_indexes WHERE tablename = 't$'
+b SELECT n FROM t$ WHERE n = 0
+
+-- Lock upgrade: ALTER TABLE by a block goes before a waiting DROP INDEX.
+a CREATE TABLE t$ (n int); CREATE INDEX i$ ON t$ (n)
+a INSERT INTO t$ SELECT generate_series(1, 200)
+a BEGIN
+a INSERT INTO t$ VALUES (0)
+b& DROP INDEX i$
+a& ALTER TABLE t$ ADD COLUMN w int; COMMIT
+a
+b
+b SELECT count(*) FROM pg_indexes WHERE tablename = 't$'
+b SELECT n FROM t$ WHERE n = 0
+
+-- Lock upgrade: a use that a savepoint has taken back does not return with a later lock.
+a CREATE TABLE t$ (n int)
+c BEGIN
+c INSERT INTO t$ VALUES (1)
+a BEGIN
+a SAVEPOINT p
+a INSERT INTO t$ VALUES (2)
+a LOCK t$
+a ROLLBACK TO p
+c COMMIT
+a SAVEPOINT q
+a LOCK t$
+a ROLLBACK TO q
+b ALTER TABLE t$ ADD COLUMN w int
+a COMMIT

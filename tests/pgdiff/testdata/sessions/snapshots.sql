@@ -76,3 +76,25 @@ a
 a ROLLBACK TO s
 a SELECT id FROM t$ WHERE v = 3
 a COMMIT
+
+-- New index and old snapshot: the block makes the index, and takes it back.
+a CREATE TABLE t$ (k int PRIMARY KEY, v int); INSERT INTO t$ VALUES (1, 1), (2, 1)
+a BEGIN %
+a SELECT k FROM t$ ORDER BY k
+b DELETE FROM t$ WHERE k = 2
+a SAVEPOINT p
+a& CREATE INDEX ON t$ (v)
+a
+a SELECT k FROM t$ WHERE v = 1 ORDER BY k
+a ROLLBACK
+
+-- New index and old snapshot: the table is new as well.
+a CREATE TABLE o$ (i int)
+a BEGIN %
+a SELECT * FROM o$
+b CREATE TABLE t$ (k int PRIMARY KEY, v int); INSERT INTO t$ VALUES (1, 1)
+a& CREATE INDEX ON t$ (v)
+a
+a SELECT k FROM t$ WHERE v = 1
+a SELECT k FROM t$ WHERE v + 0 = 1
+a ROLLBACK
