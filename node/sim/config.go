@@ -62,6 +62,10 @@ const (
 	FocusGarbage
 	// FocusVotes: leaseholders lose their support, and then elect their successors alone.
 	FocusVotes
+	// FocusCampaigns: the last node that supports a leaseholder is asked to vote for another.
+	FocusCampaigns
+	// FocusHandOver: transactions wait for one row lock, while the lease of its range moves.
+	FocusHandOver
 	// FocusIntents: every write is an intent at once, and savepoints are rolled back to.
 	FocusIntents
 	// FocusSchema: SQL tables whose indexes are built and dropped, while nodes fail.

@@ -158,6 +158,10 @@ func (s *sim) draw() plan {
 		kind = 15
 	case FocusVotes:
 		return s.formerLeader()
+	case FocusCampaigns:
+		return s.squeeze()
+	case FocusHandOver:
+		kind = []int{15, 20}[s.rng.IntN(2)]
 	case FocusClocks:
 		if s.rng.IntN(2) == 0 {
 			return s.wrongClock(a)

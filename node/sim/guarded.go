@@ -21,6 +21,9 @@ func (c *client) guarded(p *process) {
 	value := s.hist.value()
 	// Some think for longer than any leaseholder promises a lock.
 	think := time.Duration(c.rng.IntN(4)) * time.Duration(c.rng.IntN(250)) * time.Millisecond
+	if s.shape.linger > 0 {
+		think += time.Duration(c.rng.Int64N(int64(s.shape.linger)))
+	}
 	rec := check.Txn{Client: c.id, Gateway: int(c.n.num()), Start: time.Now()}
 	var ops []check.Op // of the last attempt
 	var err error

@@ -39,6 +39,15 @@ func (s *shape) narrow(focus Focus) {
 	case FocusVotes:
 		s.groups, s.clients, s.think = slotGroups, 12, 800*time.Millisecond // so that somebody begins at every moment
 		s.work = []operation{(*client).slot}
+	case FocusCampaigns:
+		// Few writes, because a candidate that lacks one gets no vote anyway.
+		s.clients, s.think, s.faultGap = 1, 500*time.Millisecond, time.Second
+		s.work = []operation{(*client).register}
+	case FocusHandOver:
+		// A leaseholder that got no locks grants none while its predecessor's promises last. So locks
+		// are held for longer than that, and the lease rests for as long.
+		s.clients, s.think, s.linger, s.faultGap = 1, 300*time.Millisecond, 2*time.Second, 1500*time.Millisecond
+		s.work = []operation{(*client).guarded}
 	case FocusIntents:
 		s.buffer = 1
 		s.work = []operation{(*client).rows, (*client).rows, (*client).snapshot}
@@ -79,6 +88,8 @@ func (s *sim) narrowKey() keys.Key {
 			return slotKey(0, s.rng.IntN(slots))
 		}
 		return accountKey(s.rng.IntN(s.shape.hot))
+	case FocusHandOver:
+		return mutexKey()
 	case FocusIntents:
 		return [...]keys.Key{rowKey(rowIDs / 2), entryKey(0), entryKey(rowUnique / 2)}[s.rng.IntN(3)]
 	}

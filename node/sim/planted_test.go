@@ -18,7 +18,7 @@ var planted = []struct {
 	name  string
 	focus Focus
 	plant Plant
-	seed  uint64 // known to find it; 0: none does often, so that only the hundred look for it
+	seed  uint64 // known to find it
 }{
 	// The log's entries are acknowledged before they are synced (S15).
 	{"UnsyncedLog", FocusNone, Plant{UnsyncedLog: true}, 2},
@@ -38,7 +38,7 @@ var planted = []struct {
 	// missed here: a node that starts waits longer than that for its clock to pass the bound
 	// that it had persisted (S1). Package raftnet tests it.
 	{"NoOutgoingGuard", FocusLeases, Plant{Raftnet: raftnet.PlantNoOutgoingGuard}, 3},
-	{"NoIncomingGuard", FocusLeases, Plant{Raftnet: raftnet.PlantNoIncomingGuard}, 1},
+	{"NoIncomingGuard", FocusCampaigns, Plant{Raftnet: raftnet.PlantNoIncomingGuard}, 1},
 	{"NoEpochMatch", FocusLeases, Plant{Raftnet: raftnet.PlantNoEpochMatch}, 3},
 	// A witness drops what a data replica that is away still needs (S22).
 	{"ShortTail", FocusWitness, Plant{ShortTail: true}, 8},
@@ -58,7 +58,7 @@ var planted = []struct {
 	{"MergeForgetsReads", FocusMoves, Plant{Requests: eval.PlantMergeForgetsReads}, 1},
 	{"SplitForgetsReads", FocusMoves, Plant{Requests: eval.PlantSplitForgetsReads}, 2},
 	// Planned transfers drop the row locks (S26). Commits find that out: both are broken.
-	{"NoHandOver", FocusMoves, Plant{Requests: eval.PlantNoHandOver | eval.PlantUnprovedLocks}, 7},
+	{"NoHandOver", FocusHandOver, Plant{Requests: eval.PlantNoHandOver | eval.PlantUnprovedLocks}, 1},
 	// A timestamp is closed above a write in evaluation (S24).
 	{"UntrackedWrites", FocusPast, Plant{Requests: eval.PlantUntrackedWrites}, 2},
 	// Followers answer up to 200 ms above the closed timestamp (S24).
@@ -101,9 +101,6 @@ func TestPlanted(t *testing.T) {
 	for _, p := range planted {
 		t.Run(p.name, func(t *testing.T) {
 			t.Parallel()
-			if p.seed == 0 && !*hundredFlag && !isSet("repeat") {
-				t.Skip("make sim-planted looks for it")
-			}
 			if isSet("repeat") {
 				measure(t, Options{Seed: p.seed, Focus: p.focus, Plant: p.plant})
 				return
@@ -127,7 +124,7 @@ func TestPlanted(t *testing.T) {
 // reliable if 19 of 20 runs on a busy machine find the bug.
 func measure(t *testing.T, opts Options) {
 	first, count := opts.Seed, uint64(1)
-	if first == 0 || isSet("seed") || isSet("seeds") {
+	if isSet("seed") || isSet("seeds") {
 		first, count = *firstFlag, uint64(*seedsFlag)
 	}
 	for opts.Seed = first; opts.Seed < first+count; opts.Seed++ {

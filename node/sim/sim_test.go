@@ -47,7 +47,7 @@ func TestFocus(t *testing.T) {
 	for name, focus := range map[string]Focus{"leases": FocusLeases, "transfers": FocusTransfers, "partitions": FocusPartitions, "retries": FocusRetries, "members": FocusMembers, "policies": FocusPolicies, "witness": FocusWitness,
 		"contention": FocusContention, "moves": FocusMoves, "past": FocusPast,
 		"conflicts": FocusConflicts, "silence": FocusSilence, "garbage": FocusGarbage, "votes": FocusVotes,
-		"intents": FocusIntents, "disks": FocusDisks, "schema": FocusSchema, "clocks": FocusClocks} {
+		"campaigns": FocusCampaigns, "handover": FocusHandOver, "intents": FocusIntents, "disks": FocusDisks, "schema": FocusSchema, "clocks": FocusClocks} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := uint64(4)
