@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -20,6 +21,8 @@ type DamagedError struct {
 	Path string    // empty: it is not known which file
 	Span keys.Span // the data in it, as far as is known
 	Err  error
+
+	holds string // what is in the file, where Span does not say it
 }
 
 // Error implements error.
@@ -30,6 +33,8 @@ func (e *DamagedError) Error() string {
 	}
 	if len(e.Span.Key) > 0 {
 		what += fmt.Sprintf(", with keys from %s to %s,", e.Span.Key.Pretty(), e.Span.End().Pretty())
+	} else if e.holds != "" {
+		what += ", " + e.holds + ","
 	}
 	return fmt.Sprintf("%s is damaged: %v", what, e.Err)
 }
@@ -68,11 +73,17 @@ func lockError(dir string, err error) error {
 }
 
 // openError names the file that keeps an engine from opening.
-func openError(fs FS, dir string, err error) error {
-	if pebble.IsCorruptionError(err) {
-		err = &DamagedError{Dir: dir, Path: damagedWAL(fs, dir), Err: err}
+func (e *engine) openError(err error) error {
+	if lost := e.lostTable(err); lost != nil {
+		err = lost
+	} else if pebble.IsCorruptionError(err) {
+		err = e.damagedFile(damagedWAL(e.opts.FS, e.opts.Dir), err)
 	}
-	return fmt.Errorf("storage: opening %s: %w", dir, explain(err))
+	return e.cannotOpen(err)
+}
+
+func (e *engine) cannotOpen(err error) error {
+	return fmt.Errorf("storage: opening %s: %w", e.opts.Dir, explain(err))
 }
 
 // damagedWAL returns the first write-ahead log file that can't be read to its end; empty if all can.
@@ -109,13 +120,32 @@ func readWAL(l wal.LogicalLog) error {
 
 // corrupted is told by Pebble of a table file that can't be read.
 func (e *engine) corrupted(i pebble.DataCorruptionInfo) {
-	d := &DamagedError{Dir: e.opts.Dir, Path: i.Path, Err: i.Details}
+	e.fail(e.damagedTable(i.Path, i.Bounds.Start, i.Bounds.End.Key, i.Details))
+}
+
+// damagedFile describes a file whose keys are not known.
+func (e *engine) damagedFile(path string, cause error) *DamagedError {
+	holds := "which may hold data of all ranges of this store"
+	if e.kind == logKind {
+		holds = "which may hold Raft logs and votes of all ranges of this store"
+	}
+	return &DamagedError{Dir: e.opts.Dir, Path: path, Err: cause, holds: holds}
+}
+
+// damagedTable describes a table file by its first and its last engine key.
+func (e *engine) damagedTable(path string, first, last []byte, cause error) *DamagedError {
+	d := e.damagedFile(path, cause)
 	if e.kind == stateKind {
-		start, _, err := DecodeKey(i.Bounds.Start)
-		end, _, err2 := DecodeKey(i.Bounds.End.Key)
+		start, _, err := DecodeKey(first)
+		end, _, err2 := DecodeKey(last)
 		if err == nil && err2 == nil {
-			d.Span = keys.Span{Key: start, EndKey: end.Next()}
+			d.Span = keys.Span{Key: start.Clone(), EndKey: end.Next()}
+		}
+	} else if len(first) >= replicaPrefixLen && len(last) >= replicaPrefixLen && first[0] == entryKind && last[0] == entryKind {
+		from, to := binary.BigEndian.Uint64(first[1:]), binary.BigEndian.Uint64(last[1:])
+		if d.holds = fmt.Sprintf("which holds the Raft log of range %d", from); from != to {
+			d.holds = fmt.Sprintf("which holds Raft logs of ranges with IDs from %d to %d", from, to)
 		}
 	}
-	e.fail(d)
+	return d
 }

@@ -1,13 +1,18 @@
 package storage
 
 import (
+	"errors"
+	"io"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
+	"github.com/hashicorp/raft"
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/keys"
@@ -100,8 +105,80 @@ func TestDamagedWALIsNamed(t *testing.T) {
 	path := damage(t, fs, dir, ".log")
 	_, err := OpenLog(LogOptions{Dir: dir, FS: fs, Small: true})
 	noTrace(t, err)
-	require.ErrorContains(t, err, path+" is damaged")
+	require.ErrorContains(t, err, path+", which may hold Raft logs and votes of all ranges of this store, is damaged")
 	require.ErrorContains(t, err, "start the node again")
+}
+
+// rewrite replaces a file by what change makes of it.
+func rewrite(t *testing.T, fs FS, path string, change func([]byte) []byte) {
+	t.Helper()
+	f, err := fs.Open(path)
+	require.NoError(t, err)
+	data, err := io.ReadAll(f)
+	require.NoError(t, errors.Join(err, f.Close()))
+	f, err = fs.Create(path, vfs.WriteCategoryUnspecified)
+	require.NoError(t, err)
+	_, err = f.Write(change(data))
+	require.NoError(t, errors.Join(err, f.Close()))
+}
+
+// logWithTables makes a log engine with one table file for each list of ranges, and returns their paths.
+func logWithTables(t *testing.T, fs FS, tables ...[]keys.RangeID) (dir string, paths []string) {
+	t.Helper()
+	l := openLog(t, fs)
+	flush := func() { require.NoError(t, l.db.Flush()) }
+	flush() // what opening wrote
+	for _, ranges := range tables {
+		for _, id := range ranges {
+			log, err := l.RaftLog(id, 1)
+			require.NoError(t, err)
+			require.NoError(t, log.StoreLog(&raft.Log{Index: 1, Term: 1}))
+		}
+		flush()
+		names, err := fs.List(l.Dir())
+		require.NoError(t, err)
+		names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".sst") })
+		paths = append(paths, fs.PathJoin(l.Dir(), slices.Max(names)))
+	}
+	require.NoError(t, l.Close())
+	return l.Dir(), paths
+}
+
+func TestShortOrMissingLogTableIsNamed(t *testing.T) {
+	fs := MemFS()
+	dir, paths := logWithTables(t, fs, []keys.RangeID{3, 5})
+	rewrite(t, fs, paths[0], func(b []byte) []byte { return b[:len(b)/2] })
+	_, err := OpenLog(LogOptions{Dir: dir, FS: fs, Small: true})
+	noTrace(t, err)
+	require.ErrorContains(t, err, paths[0]+", which holds Raft logs of ranges with IDs from 3 to 5, is damaged")
+
+	fs = MemFS()
+	dir, paths = logWithTables(t, fs, []keys.RangeID{7})
+	require.NoError(t, fs.Remove(paths[0]))
+	_, err = OpenLog(LogOptions{Dir: dir, FS: fs, Small: true})
+	noTrace(t, err)
+	require.ErrorContains(t, err, paths[0]+", which holds the Raft log of range 7, is damaged: it is missing")
+	require.ErrorContains(t, err, "start the node again")
+}
+
+// TestDamagedManifestIsNamed: Pebble takes damage in its list of files for the end of the list. It would
+// delete the files that are listed behind it, with the log entries and votes in them.
+func TestDamagedManifestIsNamed(t *testing.T) {
+	fs := MemFS()
+	dir, paths := logWithTables(t, fs, []keys.RangeID{3}, []keys.RangeID{4})
+	desc, err := pebble.Peek(dir, fs)
+	require.NoError(t, err)
+	flip := func(b []byte) []byte { b[len(b)/2] ^= 1; return b }
+	rewrite(t, fs, desc.ManifestFilename, flip)
+	_, err = OpenLog(LogOptions{Dir: dir, FS: fs, Small: true})
+	require.ErrorContains(t, err, desc.ManifestFilename+", which lists the files of all ranges of this store, is damaged")
+	noTrace(t, err)
+	_, err = fs.Stat(paths[1])
+	require.NoError(t, err)
+
+	// A crash may leave a part of the last record.
+	rewrite(t, fs, desc.ManifestFilename, func(b []byte) []byte { return append(flip(b), b[:10]...) })
+	require.NoError(t, openLog(t, fs).Close())
 }
 
 func TestReadOnlyFileSystem(t *testing.T) {

@@ -158,7 +158,12 @@ func openEngine(kind string, o Options, configure func(*engine, *pebble.Options)
 func (e *engine) open(configure func(*engine, *pebble.Options) error) error {
 	desc, err := pebble.Peek(e.opts.Dir, e.opts.FS)
 	if err != nil {
-		return openError(e.opts.FS, e.opts.Dir, err)
+		return e.openError(err)
+	}
+	if desc.Exists {
+		if err := e.checkManifest(desc.ManifestFilename); err != nil {
+			return e.cannotOpen(err)
+		}
 	}
 	for again := desc.FormatMajorVersion < pebbleFormat && e.kind == logKind; ; again = false {
 		po := e.pebbleOptions()
@@ -166,13 +171,13 @@ func (e *engine) open(configure func(*engine, *pebble.Options) error) error {
 			return err
 		}
 		if e.db, err = pebble.Open(e.opts.Dir, po); err != nil {
-			return openError(e.opts.FS, e.opts.Dir, err)
+			return e.openError(err)
 		}
 		if !again {
 			return nil
 		}
 		if err := e.db.Close(); err != nil {
-			return openError(e.opts.FS, e.opts.Dir, err)
+			return e.openError(err)
 		}
 	}
 }

@@ -68,7 +68,8 @@ func OpenLog(o LogOptions) (*LogEngine, error) {
 	}
 	l := &LogEngine{engine: e, logs: map[replicaKey]*RaftLog{}}
 	if err := l.findPosition(); err != nil {
-		return nil, errors.Join(err, l.Close())
+		_ = l.Close() // it would repeat err
+		return nil, err
 	}
 	return l, nil
 }
