@@ -1,6 +1,7 @@
 package host
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -50,6 +52,83 @@ func TestDamageNamesFileRangesAndCommands(t *testing.T) {
 			assert.ErrorContains(t, err, want)
 		}
 	})
+}
+
+// TestDamageAtStartNamesRanges: a node that starts has no replicas yet that it could ask for their keys.
+func TestDamageAtStartNamesRanges(t *testing.T) {
+	overwrite := func(fs storage.FS, path string, size int64) error {
+		f, err := fs.OpenReadWrite(path, "")
+		if err != nil {
+			return err
+		}
+		_, err = f.WriteAt(make([]byte, size), 0)
+		return errors.Join(err, f.Close())
+	}
+	remove := func(fs storage.FS, path string, _ int64) error { return fs.Remove(path) }
+	for name, c := range map[string]struct {
+		state bool // the file holds the range's own state, and none of its rows
+		harm  func(fs storage.FS, path string, size int64) error
+	}{
+		"state is overwritten": {true, overwrite},
+		"state is missing":     {true, remove},
+		"rows are missing":     {false, remove},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var cfg Config
+				nodes, net := startVirtual(t, func(c *Config) { cfg = *c }, 0)
+				n, key := nodes[0], keys.TablePrefix(100)
+				for _, at := range []keys.Key{keys.TablePrefix(200), key} {
+					require.NoError(t, send(t, n, &kv.AdminSplitRequest{SplitKey: at}))
+					write(t, n, at, "v") // waits for the new range
+				}
+				d, _ := n.Store.RangeAt(key)
+				if c.state {
+					key = keys.RangeLocal(d.RangeID, "a") // the applied index
+				}
+				n.Close()
+				nodes[0] = nil
+				path, size := addTable(t, cfg.FS, n.Engines.State.Dir(), key)
+				require.NoError(t, c.harm(cfg.FS, path, size))
+
+				ctx, cancel := context.WithCancel(t.Context())
+				defer cancel()
+				cfg.OnFatal = func(error) { cancel() } // as the server does
+				cfg.Listen = func(func(keys.NodeID) (string, bool), raftnet.BootRegistry) (Network, error) {
+					return net.Listen("again"), nil
+				}
+				var err error
+				nodes[0], err = Open(ctx, cfg)
+				t.Log(err)
+				for _, want := range []string{path, "is damaged", "`mv STORE STORE.old`", fmt.Sprintf("(ranges with data in it: [%d])", d.RangeID)} {
+					assert.ErrorContains(t, err, want)
+				}
+			})
+		})
+	}
+}
+
+// addTable gives a state engine that is closed a file with nothing but one key, whose value stays.
+func addTable(t *testing.T, fs storage.FS, dir string, key keys.Key) (path string, size int64) {
+	t.Helper()
+	state, err := storage.OpenState(storage.StateOptions{Dir: dir, FS: fs, Small: true})
+	require.NoError(t, err)
+	value, _, err := state.Get(key)
+	require.NoError(t, err)
+	synctest.Wait() // for compactions
+	before, err := fs.List(dir)
+	require.NoError(t, err)
+	table, err := state.NewTable("one")
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(table.Set(storage.EncodeKey(nil, key), value), table.Finish(), state.Ingest(table), state.Close()))
+	names, err := fs.List(dir)
+	require.NoError(t, err)
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".sst") || slices.Contains(before, name) })
+	require.Len(t, names, 1)
+	path = fs.PathJoin(dir, names[0])
+	info, err := fs.Stat(path)
+	require.NoError(t, err)
+	return path, info.Size()
 }
 
 func TestNamingRanges(t *testing.T) {

@@ -124,6 +124,11 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
 	n := &Node{recovering: make(recoveryLock, 1), counters: cfg.IDCounters, Clock: cfg.Clock, version: cfg.Version, started: time.Now()}
+	cfg.OnFatal = n.namingRanges(cfg.OnFatal)
+	engines := store.EngineOptions{
+		Dir: cfg.Dir, FS: cfg.FS, Small: cfg.Small, CacheBytes: cfg.CacheBytes, OnFatal: cfg.OnFatal, Logger: cfg.Log, Registerer: cfg.Registerer,
+		PlantUnsyncedLog: cfg.PlantUnsyncedLog,
+	}
 	defer func() {
 		if err == nil {
 			return
@@ -132,12 +137,9 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 			err = cmp.Or(n.Engines.State.Fatal(), n.Engines.Log.Fatal(), err)
 		}
 		n.Close()
+		err = withRanges(err, func(span keys.Span) ([]keys.RangeID, error) { return store.StoredRangesIn(engines, span) })
 	}()
-	cfg.OnFatal = n.namingRanges(cfg.OnFatal)
-	n.Engines, err = store.OpenEngines(store.EngineOptions{
-		Dir: cfg.Dir, FS: cfg.FS, Small: cfg.Small, CacheBytes: cfg.CacheBytes, OnFatal: cfg.OnFatal, Logger: cfg.Log, Registerer: cfg.Registerer,
-		PlantUnsyncedLog: cfg.PlantUnsyncedLog,
-	})
+	n.Engines, err = store.OpenEngines(engines)
 	if err != nil {
 		return nil, err
 	}
@@ -183,18 +185,31 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// namingRanges adds to an error about a damaged file which ranges have data in it.
+// namingRanges adds to an error about a damaged file which ranges have data in it. Until the store is
+// open that is left to Open, which fails with the same error.
 func (n *Node) namingRanges(onFatal func(error)) func(error) {
 	if onFatal == nil {
 		return nil
 	}
 	return func(err error) {
-		var damaged *storage.DamagedError
-		if s := n.opened.Load(); s != nil && errors.As(err, &damaged) && len(damaged.Span.Key) > 0 {
-			err = fmt.Errorf("%w (ranges with data in it: %v)", err, s.RangesIn(damaged.Span))
+		if s := n.opened.Load(); s != nil {
+			err = withRanges(err, func(span keys.Span) ([]keys.RangeID, error) { return s.RangesIn(span), nil })
 		}
 		onFatal(err)
 	}
+}
+
+// withRanges names the ranges in a damaged file of the state engine. Other errors stay as they are.
+func withRanges(err error, rangesIn func(keys.Span) ([]keys.RangeID, error)) error {
+	var damaged *storage.DamagedError
+	if !errors.As(err, &damaged) || len(damaged.Span.Key) == 0 {
+		return err
+	}
+	ids, why := rangesIn(damaged.Span)
+	if why != nil {
+		return fmt.Errorf("%w (any range of this store may have data in it; their list can't be read: %v)", err, why)
+	}
+	return fmt.Errorf("%w (ranges with data in it: %v)", err, ids)
 }
 
 // identify waits for the node's identity and raises its boot counter (SAFETY S18, S28).
@@ -291,6 +306,9 @@ func (n *Node) replicate(cfg Config, local *cluster.Local, plan *cluster.Plan) e
 	}
 	n.opened.Store(n.Store)
 	close(ready)
+	if err := n.Engines.State.Fatal(); err != nil { // found in the background, too early for namingRanges
+		return err
+	}
 	n.Sender, err = dist.New(dist.Config{
 		Clock: n.Clock, Self: n.Identity.Node, Local: n.Store, MetaSeed: n.Store.MetaSeed, Alive: n.Agent.Live, Trusted: n.Agent.Trusted, CutOff: n.CutOff,
 		Distance: n.distance, LocalRange: n.Store.RangeAt,

@@ -28,19 +28,24 @@ type EngineOptions struct {
 	PlantUnsyncedLog bool
 }
 
-// OpenEngines opens or creates the engines in Dir/log and Dir/state.
-func OpenEngines(o EngineOptions) (*Engines, error) {
+func (o EngineOptions) dirs() (log, state string) {
 	fs := o.FS
 	if fs == nil {
 		fs = storage.DiskFS()
 	}
+	return fs.PathJoin(o.Dir, "log"), fs.PathJoin(o.Dir, "state")
+}
+
+// OpenEngines opens or creates the engines in Dir/log and Dir/state.
+func OpenEngines(o EngineOptions) (*Engines, error) {
+	logDir, stateDir := o.dirs()
 	opts := storage.Options{FS: o.FS, Small: o.Small, OnFatal: o.OnFatal, Logger: o.Logger, Registerer: o.Registerer, PlantUnsyncedLog: o.PlantUnsyncedLog}
-	opts.Dir = fs.PathJoin(o.Dir, "log")
+	opts.Dir = logDir
 	log, err := storage.OpenLog(opts)
 	if err != nil {
 		return nil, err
 	}
-	opts.Dir = fs.PathJoin(o.Dir, "state")
+	opts.Dir = stateDir
 	opts.CacheBytes = o.CacheBytes
 	state, err := storage.OpenState(opts)
 	if err != nil {

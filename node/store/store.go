@@ -389,18 +389,6 @@ func (s *Store) overlapping(span keys.Span, descs []kv.RangeDescriptor) []kv.Ran
 	return out
 }
 
-// RangesIn returns the ranges of which this node has data in a span of the state engine.
-// Range-local keys sort within the bounds of the meta range, but count for the range that owns them.
-func (s *Store) RangesIn(span keys.Span) []keys.RangeID {
-	var out []keys.RangeID
-	for _, d := range s.overlapping(keys.Span{Key: keys.MinKey, EndKey: keys.MaxKey}, nil) {
-		if slices.ContainsFunc(group.ReplicatedSpans(&d), span.Overlaps) {
-			out = append(out, d.RangeID)
-		}
-	}
-	return out
-}
-
 // RangeAt returns the range that holds a key, if this node has a replica of it, as that knows it.
 func (s *Store) RangeAt(key keys.Key) (kv.RangeDescriptor, bool) {
 	for _, r := range s.all() {
