@@ -26,8 +26,8 @@ func hasDataIn(d *kv.RangeDescriptor, span keys.Span) bool {
 	return slices.ContainsFunc(group.ReplicatedSpans(d), span.Overlaps)
 }
 
-// StoredRangesIn is RangesIn for a damaged store that is not open. A range whose descriptor can't be
-// read counts too: the damage is in its own state. REQUIRES: the engines are closed.
+// StoredRangesIn is RangesIn for a damaged store that is not open.
+// REQUIRES: the engines are closed.
 func StoredRangesIn(o EngineOptions, span keys.Span) ([]keys.RangeID, error) {
 	logDir, stateDir := o.dirs()
 	log, err := storage.InspectLog(o.FS, logDir)
@@ -46,7 +46,16 @@ func StoredRangesIn(o EngineOptions, span keys.Span) ([]keys.RangeID, error) {
 	defer state.CloseWithoutFlush()
 	var out []keys.RangeID
 	for _, r := range recs {
-		if st, err := group.LoadState(state, r.rangeID); err != nil || st.Initialized() && hasDataIn(&st.Desc, span) {
+		// The damaged file is not read again: Pebble may search it for a flipped bit for seconds each time.
+		affected := slices.ContainsFunc(group.StructureSpans(&kv.RangeDescriptor{RangeID: r.rangeID}), span.Overlaps)
+		if !affected {
+			st, err := group.LoadState(state, r.rangeID)
+			if err != nil {
+				return nil, err
+			}
+			affected = st.Initialized() && hasDataIn(&st.Desc, span)
+		}
+		if affected {
 			out = append(out, r.rangeID)
 		}
 	}
