@@ -35,8 +35,9 @@ type rowWriter struct {
 	cols    []Column
 	formats []int16
 	env     *types.Env
-	mark    int    // where the portal's rows start in the buffer
-	flushes uint64 // c.flushes at that moment
+	doomed  func() bool // the flush of a long row would fail
+	mark    int         // where the portal's rows start in the buffer
+	flushes uint64      // c.flushes at that moment
 	leaving func() error
 }
 
@@ -44,7 +45,7 @@ func newRowWriter(c *conn, cols []Column, formats []int16) (*rowWriter, error) {
 	if len(formats) != 0 && len(formats) != len(cols) {
 		return nil, pgerror.New(pgerrcode.ProtocolViolation, "%d result formats for %d columns", len(formats), len(cols))
 	}
-	return &rowWriter{c: c, cols: cols, formats: formats, env: c.sess.State().Env, mark: len(c.out), flushes: c.flushes}, nil
+	return &rowWriter{c: c, cols: cols, formats: formats, env: c.sess.State().Env, doomed: c.raw.doomed, mark: len(c.out), flushes: c.flushes}, nil
 }
 
 // BeforeLeaving implements RowWriter.
@@ -82,7 +83,7 @@ func (w *rowWriter) WriteRow(row []types.Datum) error {
 		if len(w.formats) > 0 && w.formats[i] == pgproto3.BinaryFormat {
 			out, err = types.AppendBinary(out, w.cols[i].Type, d, w.env)
 		} else {
-			out = types.AppendText(out, w.cols[i].Type, d, w.env)
+			out, err = types.AppendTextUntil(out, w.cols[i].Type, d, w.env, w.doomed)
 		}
 		if err != nil {
 			w.c.out = w.c.out[:start]

@@ -79,6 +79,13 @@ func (s *socket) interrupt() {
 	}
 }
 
+// doomed reports whether the next flush has been interrupted already.
+func (s *socket) doomed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.missed
+}
+
 func (s *socket) stopped() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -112,7 +112,7 @@ func FuzzRegexAndLike(f *testing.F) {
 		_, _ = like(&EvalContext{}, s, p)
 		_, _ = parseNumFormat(p)
 		_, _ = timestampToChar(caseContext(), 123456789, p, true)
-		_, _, _ = parseByFormat(s, p)
+		_, _, _ = parseByFormat(&EvalContext{}, s, p)
 		_, _ = similarEscape(&EvalContext{}, p, `\`)
 	})
 }

@@ -57,7 +57,11 @@ func IOCast(source, target types.OID) Eval {
 		if !ctx.Charge(parsedBytes(target, s)) {
 			return types.Null, nil
 		}
-		return types.ParseText(target, -1, s, ctx.env())
+		env := ctx.env()
+		if len(s) >= smallArgs {
+			env = env.WithStop(ctx.Stop)
+		}
+		return types.ParseText(target, -1, s, env)
 	}, []types.OID{source}, target)
 }
 
@@ -153,8 +157,8 @@ func numberCasts(r *registry) {
 // jsonbCasts are from jsonb to scalars.
 func jsonbCasts(r *registry) {
 	cast := func(name string, want types.JSONKind, target types.OID, f func(*types.JSON) (types.Datum, error)) {
-		r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-			v, err := types.ParseJSON(a[0].Str())
+		r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+			v, err := ctx.parseJSON(a[0].Str())
 			if err != nil {
 				return types.Null, err
 			}

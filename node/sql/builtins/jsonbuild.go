@@ -158,7 +158,7 @@ func (f flavor) finish(t *text) (types.Datum, error) {
 	if !f.b || !t.ctx.Charge(jsonBytes(s.Str())) {
 		return s, nil
 	}
-	c, err := types.CanonicalJSON(s.Str())
+	c, err := types.CanonicalJSON(s.Str(), t.ctx.Stop)
 	return types.NewJSON(c), err
 }
 
@@ -297,8 +297,8 @@ func jsonSets(r *registry) {
 	for _, f := range []flavor{jsonText, jsonBinary} {
 		p := f.prefix()
 		each := func(asText bool) SetFn {
-			return func(_ *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
-				v, err := types.ParseJSON(a[0].Str())
+			return func(ctx *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
+				v, err := ctx.parseJSON(a[0].Str())
 				if err != nil {
 					return err
 				}
@@ -330,8 +330,8 @@ func jsonSets(r *registry) {
 		r.set(each(false), p+"_each")
 		r.set(each(true), p+"_each_text")
 		elems := func(asText bool) SetFn {
-			return func(_ *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
-				v, err := types.ParseJSON(a[0].Str())
+			return func(ctx *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
+				v, err := ctx.parseJSON(a[0].Str())
 				if err != nil {
 					return err
 				}
@@ -364,8 +364,8 @@ func jsonSets(r *registry) {
 		}
 		r.set(elems(false), p+"_array_elements")
 		r.set(elems(true), p+"_array_elements_text")
-		r.set(func(_ *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
-			v, err := types.ParseJSON(a[0].Str())
+		r.set(func(ctx *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
+			v, err := ctx.parseJSON(a[0].Str())
 			if err != nil {
 				return err
 			}

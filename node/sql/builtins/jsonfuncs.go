@@ -1,6 +1,7 @@
 package builtins
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -54,14 +55,23 @@ func jsonFuncs(r *registry) {
 	jsonBuild(r)
 }
 
+// parseJSON is types.ParseJSON until the statement is canceled.
+func (c *EvalContext) parseJSON(s string) (*types.JSON, error) {
+	v, err := types.ParseJSON(s, c.Stop)
+	if err != nil {
+		return nil, cmp.Or(c.refusal, err)
+	}
+	return v, nil
+}
+
 // with parses the first argument.
-func with(f func(v *types.JSON, a []types.Datum) (types.Datum, error)) Eval {
-	return func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		v, err := types.ParseJSON(a[0].Str())
+func with(f func(ctx *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error)) Eval {
+	return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+		v, err := ctx.parseJSON(a[0].Str())
 		if err != nil {
 			return types.Null, err
 		}
-		return f(v, a)
+		return f(ctx, v, a)
 	}
 }
 
@@ -103,7 +113,7 @@ func walkPath(v *types.JSON, path *types.Array) (*types.JSON, bool) {
 
 func jsonAccess(r *registry, f flavor) {
 	get := func(find func(v *types.JSON, a []types.Datum) (*types.JSON, bool), asText bool) Eval {
-		return with(func(v *types.JSON, a []types.Datum) (types.Datum, error) {
+		return with(func(_ *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error) {
 			e, ok := find(v, a)
 			switch {
 			case !ok:
@@ -133,10 +143,10 @@ func jsonAccess(r *registry, f flavor) {
 
 func jsonInfo(r *registry, f flavor) {
 	p := f.prefix()
-	r.fn(with(func(v *types.JSON, _ []types.Datum) (types.Datum, error) {
+	r.fn(with(func(_ *EvalContext, v *types.JSON, _ []types.Datum) (types.Datum, error) {
 		return str([...]string{"null", "string", "number", "boolean", "array", "object"}[v.Kind])
 	}), p+"_typeof")
-	r.fn(with(func(v *types.JSON, _ []types.Datum) (types.Datum, error) {
+	r.fn(with(func(_ *EvalContext, v *types.JSON, _ []types.Datum) (types.Datum, error) {
 		switch v.Kind {
 		case types.JSONArray:
 			return integer(len(v.Elems))
@@ -145,7 +155,7 @@ func jsonInfo(r *registry, f flavor) {
 		}
 		return types.Null, pgerror.New(pgerrcode.InvalidParameterValue, "cannot get array length of a scalar")
 	}), p+"_array_length")
-	r.fn(with(func(v *types.JSON, _ []types.Datum) (types.Datum, error) {
+	r.fn(with(func(_ *EvalContext, v *types.JSON, _ []types.Datum) (types.Datum, error) {
 		s := stripNulls(v)
 		if f.b {
 			return types.NewJSON(s.String()), nil
@@ -204,12 +214,12 @@ func jsonBad(format string, args ...any) error {
 }
 
 func jsonbEdit(r *registry) {
-	r.fn(with(func(v *types.JSON, a []types.Datum) (types.Datum, error) {
-		w, err := types.ParseJSON(a[1].Str())
+	r.fn(with(func(ctx *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error) {
+		w, err := ctx.parseJSON(a[1].Str())
 		if err != nil {
 			return types.Null, err
 		}
-		return types.NewJSON(jsonConcat(v, w).String()), nil
+		return types.NewJSON(jsonConcat(ctx, v, w).String()), nil
 	}), "jsonb_concat")
 	del := func(v *types.JSON, keys map[string]bool) (types.Datum, error) {
 		switch v.Kind {
@@ -234,10 +244,10 @@ func jsonbEdit(r *registry) {
 		}
 		return types.NewJSON(v.String()), nil
 	}
-	r.fn(with(func(v *types.JSON, a []types.Datum) (types.Datum, error) {
+	r.fn(with(func(_ *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error) {
 		return del(v, map[string]bool{a[1].Str(): true})
 	}), "jsonb_delete")
-	r.fn(with(func(v *types.JSON, a []types.Datum) (types.Datum, error) {
+	r.fn(with(func(_ *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error) {
 		keys := map[string]bool{}
 		for _, k := range a[1].Array().Values {
 			if !k.IsNull() {
@@ -246,7 +256,7 @@ func jsonbEdit(r *registry) {
 		}
 		return del(v, keys)
 	}), "jsonb_delete_array")
-	r.fn(with(func(v *types.JSON, a []types.Datum) (types.Datum, error) {
+	r.fn(with(func(_ *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error) {
 		switch v.Kind {
 		case types.JSONObject:
 			return types.Null, jsonBad("cannot delete from object using integer index")
@@ -264,11 +274,11 @@ func jsonbEdit(r *registry) {
 		return types.NewJSON(v.String()), nil
 	}), "jsonb_delete_idx")
 	pathEdit := func(op editOp) Eval {
-		return with(func(v *types.JSON, a []types.Datum) (types.Datum, error) {
+		return with(func(ctx *EvalContext, v *types.JSON, a []types.Datum) (types.Datum, error) {
 			e := edit{op: op}
 			if op != editDelete {
 				var err error
-				if e.value, err = types.ParseJSON(a[2].Str()); err != nil {
+				if e.value, err = ctx.parseJSON(a[2].Str()); err != nil {
 					return types.Null, err
 				}
 				e.flag = a[3].Bool()
@@ -290,22 +300,24 @@ func jsonbEdit(r *registry) {
 			if err != nil {
 				return types.Null, err
 			}
-			out.Canonicalize()
+			out.Canonicalize(ctx.Stop)
 			return types.NewJSON(out.String()), nil
 		})
 	}
 	r.fn(pathEdit(editDelete), "jsonb_delete_path")
 	r.fn(pathEdit(editSet), "jsonb_set")
 	r.fn(pathEdit(editInsert), "jsonb_insert")
-	r.fn(with(func(v *types.JSON, _ []types.Datum) (types.Datum, error) {
-		return str(string(appendPretty(nil, v, 0)))
+	r.fn(with(func(ctx *EvalContext, v *types.JSON, _ []types.Datum) (types.Datum, error) {
+		t := text{ctx: ctx}
+		t.pretty(v, 0)
+		return t.result()
 	}), "jsonb_pretty")
 }
 
-func jsonConcat(v, w *types.JSON) *types.JSON {
+func jsonConcat(ctx *EvalContext, v, w *types.JSON) *types.JSON {
 	if v.Kind == types.JSONObject && w.Kind == types.JSONObject {
 		out := &types.JSON{Kind: types.JSONObject, Fields: append(append([]types.JSONField(nil), v.Fields...), w.Fields...)}
-		out.Canonicalize()
+		out.Canonicalize(ctx.Stop)
 		return out
 	}
 	list := func(x *types.JSON) []*types.JSON {
@@ -417,33 +429,38 @@ func (e edit) applyArray(v *types.JSON, key string, path []types.Datum, pos int)
 	return out, nil
 }
 
-// appendPretty is jsonb_pretty: four blanks a level.
-func appendPretty(dst []byte, v *types.JSON, depth int) []byte {
-	indent := func(n int) { dst = append(append(dst, '\n'), strings.Repeat("    ", n)...) }
+// pretty is jsonb_pretty: four blanks a level. They make the text of a deep value thousands of times as long.
+func (t *text) pretty(v *types.JSON, depth int) {
+	line := func(i, depth int) bool {
+		if i > 0 {
+			t.addByte(',')
+		}
+		return t.add("\n") && t.add(strings.Repeat("    ", depth))
+	}
 	switch v.Kind {
 	case types.JSONArray:
-		dst = append(dst, '[')
+		t.addByte('[')
 		for i, e := range v.Elems {
-			if i > 0 {
-				dst = append(dst, ',')
+			if !line(i, depth+1) {
+				return
 			}
-			indent(depth + 1)
-			dst = appendPretty(dst, e, depth+1)
+			t.pretty(e, depth+1)
 		}
-		indent(depth)
-		return append(dst, ']')
+		line(0, depth)
+		t.addByte(']')
 	case types.JSONObject:
-		dst = append(dst, '{')
+		t.addByte('{')
 		for i, m := range v.Fields {
-			if i > 0 {
-				dst = append(dst, ',')
+			if !line(i, depth+1) {
+				return
 			}
-			indent(depth + 1)
-			dst = append(types.AppendJSONString(dst, m.Key), ": "...)
-			dst = appendPretty(dst, m.Value, depth+1)
+			t.quoted(m.Key)
+			t.add(": ")
+			t.pretty(m.Value, depth+1)
 		}
-		indent(depth)
-		return append(dst, '}')
+		line(0, depth)
+		t.addByte('}')
+	default:
+		t.add(v.String())
 	}
-	return v.Append(dst)
 }

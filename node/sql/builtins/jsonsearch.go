@@ -127,11 +127,11 @@ func jsonExists(ctx *EvalContext, v *types.JSON, key string) bool {
 func jsonbSearch(r *registry) {
 	two := func(f func(ctx *EvalContext, v, w *types.JSON) bool) Eval {
 		return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-			v, err := types.ParseJSON(a[0].Str())
+			v, err := ctx.parseJSON(a[0].Str())
 			if err != nil {
 				return types.Null, err
 			}
-			w, err := types.ParseJSON(a[1].Str())
+			w, err := ctx.parseJSON(a[1].Str())
 			return types.NewBool(err == nil && f(ctx, v, w)), err
 		}
 	}
@@ -140,7 +140,7 @@ func jsonbSearch(r *registry) {
 	// The first key that is there decides ?|, the first that is missing ?&.
 	keys := func(decides bool) Eval {
 		return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-			v, err := types.ParseJSON(a[0].Str())
+			v, err := ctx.parseJSON(a[0].Str())
 			if err != nil {
 				return types.Null, err
 			}
@@ -155,7 +155,7 @@ func jsonbSearch(r *registry) {
 	r.fn(keys(true), "jsonb_exists_any")
 	r.fn(keys(false), "jsonb_exists_all")
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		v, err := types.ParseJSON(a[0].Str())
+		v, err := ctx.parseJSON(a[0].Str())
 		return types.NewBool(err == nil && jsonExists(ctx, v, a[1].Str())), err
 	}, "jsonb_exists")
 }

@@ -72,7 +72,7 @@ func patternFuncs(r *registry) {
 		return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 			s, p := a[0].Str(), a[1].Str()
 			if fold {
-				s, p = strings.ToLower(s), strings.ToLower(p)
+				s, p = mapPieces(ctx, s, 0, strings.ToLower), mapPieces(ctx, p, 0, strings.ToLower)
 			}
 			ok, err := like(ctx, s, p)
 			return types.NewBool(ok != negate), err
@@ -84,8 +84,8 @@ func patternFuncs(r *registry) {
 		r.fn(match(true, false), t+"iclike")
 		r.fn(match(true, true), t+"icnlike")
 	}
-	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		return likeEscape(a[0].Str(), a[1].Str())
+	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+		return likeEscape(ctx, a[0].Str(), a[1].Str())
 	}, "like_escape")
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		return similarEscape(ctx, a[0].Str(), a[1].Str())
@@ -106,7 +106,7 @@ func patternFuncs(r *registry) {
 }
 
 // likeEscape rewrites a pattern with another escape character to one with backslash.
-func likeEscape(p, esc string) (types.Datum, error) {
+func likeEscape(ctx *EvalContext, p, esc string) (types.Datum, error) {
 	if utf8.RuneCountInString(esc) > 1 {
 		return types.Null, pgerror.New(pgerrcode.InvalidEscapeSequence, "invalid escape string").WithHint("Escape string must be empty or one character.")
 	}
@@ -116,6 +116,9 @@ func likeEscape(p, esc string) (types.Datum, error) {
 	var b strings.Builder
 	quoted := false
 	for _, c := range p {
+		if ctx.step() {
+			return str("")
+		}
 		switch {
 		case esc != "" && string(c) == esc && !quoted:
 			b.WriteByte('\\')

@@ -27,13 +27,28 @@ func mapPieces(ctx *EvalContext, s string, more int, f func(string) string) stri
 	return b.String()
 }
 
+// index is strings.Index, which takes a second for 100 MB that nearly match everywhere. It means nothing
+// if ctx must stop.
+func index(ctx *EvalContext, s, part string) int {
+	piece := max(pieceBytes, len(part))
+	for at := 0; ; at += piece {
+		end := min(at+piece+len(part), len(s))
+		if i := strings.Index(s[at:end], part); i >= 0 {
+			return at + i
+		}
+		if end == len(s) || ctx.Stop() {
+			return -1
+		}
+	}
+}
+
 // count is strings.Count of a part that is not empty. It means nothing if ctx must stop.
 func count(ctx *EvalContext, s, part string) int {
 	if len(part) == 1 || len(s) <= pieceBytes {
 		return strings.Count(s, part)
 	}
 	for n := 0; ; n++ {
-		i := strings.Index(s, part)
+		i := index(ctx, s, part)
 		if i < 0 || ctx.step() {
 			return n
 		}

@@ -3,6 +3,7 @@ package builtins
 import (
 	"context"
 	"fmt"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -82,6 +83,31 @@ func TestJSONSearchStops(t *testing.T) {
 		types.NewArray1(types.OIDText, []types.Datum{types.NewString("4999"), types.NewString("4998")}))
 }
 
+// TestLongJSONStops: reading 100 MB of JSON takes seconds, and each function reads its arguments.
+func TestLongJSONStops(t *testing.T) {
+	long := numbers(100_000, strconv.Itoa)
+	callStopped(t, "jsonb_typeof", long)
+	callStopped(t, "json_array_length", types.NewString(long.Str()))
+	callStopped(t, "jsonb_concat", types.NewJSON("1"), long)
+	for _, target := range []types.OID{types.OIDJSON, types.OIDJSONB} {
+		_, err := IOCast(types.OIDText, target)(&EvalContext{Ctx: t.Context(), Turn: &stopsLater{calls: 1}}, []types.Datum{types.NewString(long.Str())})
+		require.ErrorIs(t, err, context.Canceled)
+	}
+}
+
+// TestPrettyJSONIsCharged: the blanks of 200 KB that are nested deeply took 360 MB outside any budget.
+func TestPrettyJSONIsCharged(t *testing.T) {
+	deep := strings.Repeat("[", 900) + strings.Repeat("1, ", 10_000) + "1" + strings.Repeat("]", 900)
+	p := ProcsByName("jsonb_pretty")[0]
+	b := &budget{limit: 8 << 20}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, err := p.Fn(p.Args, p.Result)(&EvalContext{Memory: b}, []types.Datum{types.NewJSON(deep)})
+	runtime.ReadMemStats(&after)
+	require.ErrorContains(t, err, "53200")
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(4*b.limit))
+}
+
 // TestJSONContainsManyElements: more elements than are worth looking for one by one.
 func TestJSONContainsManyElements(t *testing.T) {
 	const n = 20_000
@@ -90,7 +116,7 @@ func TestJSONContainsManyElements(t *testing.T) {
 	}
 	back := func(i int) string { return mixed(n - 1 - i) }
 	parse := func(d types.Datum) *types.JSON {
-		v, err := types.ParseJSON(d.Str())
+		v, err := types.ParseJSON(d.Str(), nil)
 		require.NoError(t, err)
 		return v
 	}
@@ -141,6 +167,10 @@ func TestLongTextsStop(t *testing.T) {
 	callStopped(t, "rpad", text("ab"), n(100_000_000), s("x"))
 
 	callStopped(t, "btrim", text("ä"), text("ä"))
+	callStopped(t, "strpos", text("ab"), s("abb"))
+	callStopped(t, "texticlike", text("Ä"), s("x"))
+	callStopped(t, "like_escape", text("ab"), s("#"))
+	callStopped(t, "to_date", s(""), text(" "))
 	callStopped(t, "similar_to_escape", text("ab"))
 	callStopped(t, "encode", types.NewBytes(make([]byte, 1_000_000)), s("base64"))
 	callStopped(t, "encode", types.NewBytes(make([]byte, 1_000_000)), s("escape"))
@@ -175,6 +205,9 @@ func TestLongTextsInPieces(t *testing.T) {
 		require.Equal(t, strings.ToLower(s), mapPieces(ctx, s, 0, strings.ToLower))
 		require.Equal(t, "'x"+strings.Repeat("Ä''", n)+"'", quoteLiteral(ctx, s))
 		require.Equal(t, strings.Count(s, "'Ä"), count(ctx, s, "'Ä"))
+		for _, part := range []string{"", "x", "Ä'y", s[len(s)/2:] + "y", "z"} {
+			require.Equal(t, strings.Index(s+"y", part), index(ctx, s+"y", part))
+		}
 		b := text{ctx: ctx}
 		b.repeat("Ä'", n)
 		require.Equal(t, s[1:], string(b.b))

@@ -284,8 +284,8 @@ func substringFuncs(r *registry) {
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		return overlay(ctx, a[0].Str(), a[1].Str(), a[2].Int(), int64(utf8.RuneCountInString(a[1].Str())))
 	}, "textoverlay_no_len")
-	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		i := strings.Index(a[0].Str(), a[1].Str())
+	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+		i := index(ctx, a[0].Str(), a[1].Str())
 		if i < 0 {
 			return integer(0)
 		}
@@ -410,10 +410,8 @@ func outText(oid types.OID, d types.Datum, ctx *EvalContext) string {
 		return ""
 	}
 	env := ctx.env()
-	if d.Kind() == types.KindArray && size > 1<<20 {
-		stoppable := *env
-		stoppable.Stop = ctx.Stop
-		env = &stoppable
+	if size > 1<<20 {
+		env = env.WithStop(ctx.Stop)
 	}
 	return types.Text(oid, d, env)
 }
@@ -592,7 +590,7 @@ func splitPart(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		}
 	}
 	for ; n > 1 && !ctx.step(); n-- {
-		i := strings.Index(s, sep)
+		i := index(ctx, s, sep)
 		if i < 0 {
 			return str("")
 		}

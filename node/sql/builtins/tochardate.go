@@ -28,7 +28,7 @@ type dateNode struct {
 	th    string // TH or th after it
 }
 
-func parseDateFormat(f string) []dateNode {
+func parseDateFormat(ctx *EvalContext, f string) []dateNode {
 	var out []dateNode
 	upper := strings.ToUpper(f)
 	if len(upper) != len(f) {
@@ -36,7 +36,7 @@ func parseDateFormat(f string) []dateNode {
 	}
 	fm, tm := false, false
 outer:
-	for i := 0; i < len(f); {
+	for i := 0; i < len(f) && !ctx.step(); {
 		switch {
 		case f[i] == '"':
 			j := i + 1
@@ -116,11 +116,11 @@ func timestampToChar(ctx *EvalContext, t int64, f string, tz bool) (types.Datum,
 		c.Civil = types.CivilTimestamp(t)
 	}
 	c.days = floorDiv(t, usPerDay)
-	s, err := c.format(f)
+	s, err := c.format(ctx, f)
 	return types.NewString(s), err
 }
 
-func intervalToChar(v types.Interval, f string) (types.Datum, error) {
+func intervalToChar(ctx *EvalContext, v types.Interval, f string) (types.Datum, error) {
 	if f == "" {
 		return types.Null, nil
 	}
@@ -129,13 +129,16 @@ func intervalToChar(v types.Interval, f string) (types.Datum, error) {
 	c.Hour, c.Minute, c.Second = v.Micros/usPerHour, v.Micros/usPerMinute%60, v.Micros/usPerSecond%60
 	c.Micros = v.Micros % usPerSecond
 	c.days = int64(v.Months)*30 + int64(v.Days)
-	s, err := c.format(f)
+	s, err := c.format(ctx, f)
 	return types.NewString(s), err
 }
 
-func (c *clock) format(f string) (string, error) {
+func (c *clock) format(ctx *EvalContext, f string) (string, error) {
 	var b strings.Builder
-	for _, n := range parseDateFormat(f) {
+	for _, n := range parseDateFormat(ctx, f) {
+		if ctx.step() {
+			break
+		}
 		if n.key == "" {
 			b.WriteString(n.text)
 			continue
@@ -392,7 +395,7 @@ func errFormatValue(format string, args ...any) *pgerror.Error {
 }
 
 func toTimestamp(ctx *EvalContext, s, f string) (types.Datum, error) {
-	p, days, err := parseByFormat(s, f)
+	p, days, err := parseByFormat(ctx, s, f)
 	if err != nil {
 		return types.Null, err
 	}
@@ -403,19 +406,22 @@ func toTimestamp(ctx *EvalContext, s, f string) (types.Datum, error) {
 	return ts(checkTimestamp(types.LocalToUTC(local, ctx.location())))
 }
 
-func toDate(_ *EvalContext, s, f string) (types.Datum, error) {
-	_, days, err := parseByFormat(s, f)
+func toDate(ctx *EvalContext, s, f string) (types.Datum, error) {
+	_, days, err := parseByFormat(ctx, s, f)
 	if err != nil {
 		return types.Null, err
 	}
 	return checkDate(days)
 }
 
-func parseByFormat(s, f string) (*dateParser, int64, error) {
+func parseByFormat(ctx *EvalContext, s, f string) (*dateParser, int64, error) {
 	p := &dateParser{precision: -1}
 	in := s
-	nodes := parseDateFormat(f)
+	nodes := parseDateFormat(ctx, f)
 	for i, n := range nodes {
+		if ctx.step() {
+			break
+		}
 		if n.key == "" {
 			in = skipLiteral(in, n.text)
 			continue

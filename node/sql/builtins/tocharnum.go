@@ -450,7 +450,7 @@ func toCharFuncs(r *registry) {
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		return timestampToChar(ctx, a[0].Int(), a[1].Str(), true)
 	}, "timestamptz_to_char")
-	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		return intervalToChar(a[0].Interval(), a[1].Str())
+	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+		return intervalToChar(ctx, a[0].Interval(), a[1].Str())
 	}, "interval_to_char")
 }

@@ -104,7 +104,7 @@ func appendDeepKey(dst []byte, oid types.OID, d types.Datum) ([]byte, error) {
 		r := d.Record()
 		return appendElements(append(dst, tagRecord), func(i int) types.OID { return r.Types[i] }, r.Values)
 	case types.KindJSON:
-		v, err := types.ParseJSON(d.Str())
+		v, err := types.ParseJSON(d.Str(), nil)
 		if err != nil {
 			return nil, fmt.Errorf("rowenc: jsonb value: %w", err)
 		}

@@ -217,7 +217,7 @@ func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data client.Co
 	if err := data.Begin(ctx, len(c.columns), c.opts.Format == copyfmt.Binary); err != nil {
 		return "", err
 	}
-	memory := &builtins.EvalContext{Memory: s.statementMemory()}
+	memory := &builtins.EvalContext{Ctx: ctx, Memory: s.statementMemory()}
 	d := copyfmt.NewDecoder(c.opts, data.ReadCopyData, memory.Memory)
 	defer d.Close()
 	var rows [][]types.Datum
@@ -282,8 +282,9 @@ const smallField = 256
 
 // copyField reads a value. What that takes is charged first, and the value itself until the batch is written.
 func (s *Session) copyField(c *copyStatement, t catalog.TypeRef, data []byte, memory *builtins.EvalContext) (v types.Datum, err error) {
-	mark, isBinary := memory.Held(), c.opts.Format == copyfmt.Binary
+	mark, isBinary, env := memory.Held(), c.opts.Format == copyfmt.Binary, s.env
 	if len(data) > smallField {
+		env = env.WithStop(memory.Stop)
 		if err := memory.Grow(types.ReadBytes(t.OID, isBinary, data)); err != nil {
 			return v, err
 		}
@@ -293,9 +294,9 @@ func (s *Session) copyField(c *copyStatement, t catalog.TypeRef, data []byte, me
 		mod = -1
 	}
 	if isBinary {
-		v, err = types.ParseBinary(t.OID, mod, data, s.env)
+		v, err = types.ParseBinary(t.OID, mod, data, env)
 	} else {
-		v, err = types.ParseText(t.OID, mod, string(data), s.env)
+		v, err = types.ParseText(t.OID, mod, string(data), env)
 	}
 	if err == nil && mod != t.Mod {
 		v, err = memory.ApplyTypmod(t.OID, t.Mod, false, v)
@@ -331,6 +332,7 @@ func (s *Session) copyTo(ctx context.Context, c *copyStatement, out client.CopyW
 		names[i] = col.Name
 	}
 	w := &copySink{s: s, c: c, out: out, cols: cols, fields: make([]copyfmt.Field, len(cols))}
+	w.canceled = func() bool { return ctx.Err() != nil }
 	w.buf = copyfmt.AppendHeader(nil, &c.opts, names)
 	if c.opts.Format != copyfmt.Binary { // there the first row's message begins with it, as in PostgreSQL
 		if err := w.flush(); err != nil {
@@ -356,6 +358,8 @@ type copySink struct {
 	fields []copyfmt.Field
 	buf    []byte
 	rows   int64
+
+	canceled func() bool
 }
 
 // BeforeLeaving implements client.RowWriter: a COPY is settled before it begins.
@@ -372,12 +376,13 @@ func (w *copySink) WriteRow(row []types.Datum) error {
 		if f.Null {
 			continue
 		}
-		if w.c.opts.Format != copyfmt.Binary {
-			f.Data = types.AppendText(f.Data[:0], w.cols[i].Type, d, w.s.env)
-			continue
-		}
 		var err error
-		if f.Data, err = types.AppendBinary(f.Data[:0], w.cols[i].Type, d, w.s.env); err != nil {
+		if w.c.opts.Format == copyfmt.Binary {
+			f.Data, err = types.AppendBinary(f.Data[:0], w.cols[i].Type, d, w.s.env)
+		} else {
+			f.Data, err = types.AppendTextUntil(f.Data[:0], w.cols[i].Type, d, w.s.env, w.canceled)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -62,7 +62,9 @@ func (p *prepared) Bind(ctx context.Context, read client.ReadArgs) (client.Porta
 	if read != nil {
 		s.runs(p.st.Text())
 		err := s.lookUp(ctx, p.st, func(ctx context.Context) (err error) {
-			pt.args, err = read(s.statementEnv(ctx))
+			env := s.statementEnv(ctx) // a copy
+			env.Stop = func() bool { return ctx.Err() != nil }
+			pt.args, err = read(env)
 			return err
 		})
 		if err != nil {

@@ -36,6 +36,7 @@ type arrayParser struct {
 	env     *Env
 	out     *Array
 	numbers Expansion
+	pace    pace
 	dims    []int // length of each level, -1 while unknown
 	depth   int   // of the elements; 0 while unknown
 }
@@ -43,6 +44,7 @@ type arrayParser struct {
 // parseArray reads {1,2}, {{1,2},{3,4}}, [0:1]={1,2} with elements of a type.
 func parseArray(src string, elem *Type, typmod int32, env *Env) (*Array, error) {
 	p := &arrayParser{src: src, s: src, elem: elem, typmod: typmod, env: env, out: &Array{Elem: elem.OID}}
+	p.pace.stop = env.orDefault().Stop
 	p.space()
 	lower, lens, err := p.bounds()
 	if err != nil {
@@ -208,6 +210,9 @@ func (p *arrayParser) element() error {
 	if err != nil {
 		return err
 	}
+	if p.pace.spend(len(text) + paceBytes/64) { // a short text may make a long number
+		return ErrStopped
+	}
 	if !quoted && strings.EqualFold(text, "null") {
 		p.out.Values = append(p.out.Values, Null)
 		return nil
@@ -272,6 +277,10 @@ func (p *arrayParser) elementText() (text string, quoted bool, err error) {
 	return "", false, errArray(p.src, "Unexpected end of input.")
 }
 
+// longText is the length from which printing can be stopped. A shorter result is sent whole even if a
+// cancel request comes late, after its statement's commit.
+const longText = 1 << 20
+
 // AppendArray prints an array.
 func AppendArray(dst []byte, a *Array, env *Env) []byte {
 	if len(a.Values) == 0 {
@@ -309,7 +318,7 @@ func appendArrayLevel(dst []byte, a *Array, dims []ArrayDim, vals []Datum, delim
 			dst, vals = appendArrayLevel(dst, a, dims[1:], vals, delim, env)
 			continue
 		}
-		if env != nil && env.Stop != nil && i%64 == 0 && env.Stop() {
+		if env != nil && env.Stop != nil && i%64 == 0 && len(dst) > longText && env.Stop() {
 			break
 		}
 		dst = appendArrayElement(dst, a.Elem, vals[0], delim, env)

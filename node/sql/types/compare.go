@@ -95,8 +95,8 @@ func compareJSONText(a, b string) int {
 	if a == b {
 		return 0
 	}
-	x, err1 := ParseJSON(a)
-	y, err2 := ParseJSON(b)
+	x, err1 := ParseJSON(a, nil)
+	y, err2 := ParseJSON(b, nil)
 	if err1 != nil || err2 != nil { // a Datum's jsonb is canonical text; stay total regardless
 		return strings.Compare(a, b)
 	}

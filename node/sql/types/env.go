@@ -14,7 +14,8 @@ type Env struct {
 	ByteaEscape      bool           // bytea_output = escape
 	IntervalISO      bool           // IntervalStyle = iso_8601; otherwise postgres
 	Names            NameResolver   // for regclass and its like; nil prints and reads digits only
-	// Stop is asked now and then while an array is printed. After true the rest is left out, and the caller drops the text.
+	// Stop is asked now and then while a long array or JSON text is read, or a long array is printed. After
+	// true, reading fails with ErrStopped. Printing leaves the rest out, and the caller drops the text.
 	Stop func() bool
 }
 

@@ -52,6 +52,7 @@ type jsonParser struct {
 	depth  int
 	digits int
 	check  bool // only check: build nothing
+	pace   pace
 }
 
 func (p *jsonParser) fail(format string, args ...any) error {
@@ -107,10 +108,13 @@ func (p *jsonParser) value(want string) (*JSON, error) {
 	c := p.peek()
 	start := p.pos
 	v, err := p.bare(c, want)
-	if err == nil {
-		v.Raw = p.s[start:p.pos]
+	if err != nil {
+		return nil, err
 	}
-	return v, err
+	if v.Raw = p.s[start:p.pos]; p.pace.spend(len(v.Raw)) {
+		return nil, ErrStopped
+	}
+	return v, nil
 }
 
 func (p *jsonParser) bare(c byte, want string) (*JSON, error) {
@@ -366,36 +370,32 @@ func (p *jsonParser) top() (*JSON, error) {
 	return v, nil
 }
 
-// CheckJSON checks the text of a json value.
-func CheckJSON(s string) error {
-	p := jsonParser{s: s, check: true}
+// checkJSON checks the text of a json value.
+func checkJSON(s string, stop func() bool) error {
+	p := jsonParser{s: s, check: true, pace: pace{stop: stop}}
 	_, err := p.top()
 	return err
 }
 
-// ParseJSON reads any JSON text; duplicate keys and their order are kept.
-func ParseJSON(s string) (*JSON, error) {
-	p := jsonParser{s: s}
+// ParseJSON reads any JSON text; duplicate keys and their order are kept. stop is as Env.Stop, or nil.
+func ParseJSON(s string, stop func() bool) (*JSON, error) {
+	p := jsonParser{s: s, pace: pace{stop: stop}}
 	return p.top()
 }
 
-// ParseJSONB reads JSON text into jsonb's form: of duplicate keys the last wins, keys sorted.
-func ParseJSONB(s string) (*JSON, error) {
-	v, err := ParseJSON(s)
-	if err != nil {
-		return nil, err
-	}
-	v.Canonicalize()
-	return v, nil
-}
-
-// CanonicalJSON returns the text of jsonb's form.
-func CanonicalJSON(s string) (string, error) {
-	v, err := ParseJSONB(s)
+// CanonicalJSON returns the text of jsonb's form: of duplicate keys the last wins, keys sorted.
+func CanonicalJSON(s string, stop func() bool) (string, error) {
+	v, err := ParseJSON(s, stop)
 	if err != nil {
 		return "", err
 	}
-	return string(v.Append(nil)), nil
+	p := pace{stop: stop}
+	v.canonicalize(&p)
+	text := v.append(nil, &p)
+	if p.stopped {
+		return "", ErrStopped
+	}
+	return string(text), nil
 }
 
 // JSONKeyLess is jsonb's order of keys: the shorter first, then by bytes.
@@ -407,27 +407,36 @@ func JSONKeyLess(a, b string) bool {
 }
 
 // Canonicalize sorts the keys of objects, inside too, and drops all but the last of equal ones.
-func (v *JSON) Canonicalize() {
+// After stop has returned true, v means nothing.
+func (v *JSON) Canonicalize(stop func() bool) { v.canonicalize(&pace{stop: stop}) }
+
+func (v *JSON) canonicalize(p *pace) {
 	for _, e := range v.Elems {
-		e.Canonicalize()
+		e.canonicalize(p)
 	}
-	if len(v.Fields) == 0 {
+	if len(v.Fields) == 0 || p.stopped {
 		return
 	}
-	sort.SliceStable(v.Fields, func(i, j int) bool { return JSONKeyLess(v.Fields[i].Key, v.Fields[j].Key) })
+	// A sort can't be left, but it is soon over once all keys count as equal.
+	sort.SliceStable(v.Fields, func(i, j int) bool { return !p.spend(16) && JSONKeyLess(v.Fields[i].Key, v.Fields[j].Key) })
 	out := v.Fields[:0]
 	for i, f := range v.Fields {
 		if i+1 < len(v.Fields) && v.Fields[i+1].Key == f.Key {
 			continue
 		}
-		f.Value.Canonicalize()
+		f.Value.canonicalize(p)
 		out = append(out, f)
 	}
 	v.Fields = out
 }
 
 // Append prints as jsonb_out does: {"a": 1, "b": [1, 2]}.
-func (v *JSON) Append(dst []byte) []byte {
+func (v *JSON) Append(dst []byte) []byte { return v.append(dst, &pace{}) }
+
+func (v *JSON) append(dst []byte, p *pace) []byte {
+	if p.spend(len(v.Raw)) {
+		return dst
+	}
 	switch v.Kind {
 	case JSONNull:
 		return append(dst, "null"...)
@@ -446,7 +455,7 @@ func (v *JSON) Append(dst []byte) []byte {
 			if i > 0 {
 				dst = append(dst, ", "...)
 			}
-			dst = e.Append(dst)
+			dst = e.append(dst, p)
 		}
 		return append(dst, ']')
 	}
@@ -456,7 +465,7 @@ func (v *JSON) Append(dst []byte) []byte {
 			dst = append(dst, ", "...)
 		}
 		dst = append(AppendJSONString(dst, f.Key), ": "...)
-		dst = f.Value.Append(dst)
+		dst = f.Value.append(dst, p)
 	}
 	return append(dst, '}')
 }
@@ -502,79 +511,6 @@ func (v *JSON) Lookup(key string) (*JSON, bool) {
 		}
 	}
 	return nil, false
-}
-
-// CompareJSON is jsonb's order: object > array > boolean > number > string > null, an empty
-// array below everything at the top level; then the number of members, then key by key.
-func CompareJSON(a, b *JSON) int {
-	if ra, rb := jsonRank(a), jsonRank(b); ra != rb {
-		if a.Kind == JSONArray && len(a.Elems) == 0 {
-			ra = 0
-		}
-		if b.Kind == JSONArray && len(b.Elems) == 0 {
-			rb = 0
-		}
-		return sign(ra - rb)
-	}
-	return compareJSONSame(a, b)
-}
-
-// compareInner is CompareJSON below the top level.
-func compareInner(a, b *JSON) int {
-	if ra, rb := jsonRank(a), jsonRank(b); ra != rb {
-		return sign(ra - rb)
-	}
-	return compareJSONSame(a, b)
-}
-
-// compareJSONSame compares values of one kind.
-func compareJSONSame(a, b *JSON) int {
-	switch a.Kind {
-	case JSONString:
-		return strings.Compare(a.Str, b.Str)
-	case JSONNumber:
-		return CompareNumeric(a.Num, b.Num)
-	case JSONBool:
-		return sign(b2i(a.Bool) - b2i(b.Bool))
-	case JSONArray:
-		if c := sign(len(a.Elems) - len(b.Elems)); c != 0 {
-			return c
-		}
-		for i := range a.Elems {
-			if c := compareInner(a.Elems[i], b.Elems[i]); c != 0 {
-				return c
-			}
-		}
-	case JSONObject:
-		if c := sign(len(a.Fields) - len(b.Fields)); c != 0 {
-			return c
-		}
-		for i := range a.Fields {
-			if c := strings.Compare(a.Fields[i].Key, b.Fields[i].Key); c != 0 {
-				return c
-			}
-			if c := compareInner(a.Fields[i].Value, b.Fields[i].Value); c != 0 {
-				return c
-			}
-		}
-	}
-	return 0
-}
-
-func jsonRank(v *JSON) int {
-	switch v.Kind {
-	case JSONNull:
-		return 1
-	case JSONString:
-		return 2
-	case JSONNumber:
-		return 3
-	case JSONBool:
-		return 4
-	case JSONArray:
-		return 5
-	}
-	return 6
 }
 
 func sign(n int) int {

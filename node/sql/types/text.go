@@ -98,12 +98,12 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 		if err := ValidateText(s); err != nil {
 			return Null, err
 		}
-		return NewString(s), CheckJSON(s)
+		return NewString(s), checkJSON(s, env.orDefault().Stop)
 	case OIDJSONB:
 		if err := ValidateText(s); err != nil {
 			return Null, err
 		}
-		v, err := CanonicalJSON(s)
+		v, err := CanonicalJSON(s, env.orDefault().Stop)
 		return NewJSON(v), err
 	case OIDNumeric:
 		return parseNumericDatum(s, typmod)

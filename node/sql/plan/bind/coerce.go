@@ -180,6 +180,10 @@ func (b *Binder) literal(c *expr.Const, to types.OID, mod int32, ctx castContext
 
 // read reads the text of a literal.
 func (b *Binder) read(to types.OID, mod int32, s string) (types.Datum, error) {
+	env := b.opts.Env
+	if len(s) > foldBytes {
+		env = env.WithStop(func() bool { return b.ctx.Err() != nil })
+	}
 	if len(s) > foldBytes && b.opts.Memory != nil {
 		need := types.ReadBytes(to, false, s)
 		if err := b.opts.Memory.Grow(need); err != nil {
@@ -187,7 +191,7 @@ func (b *Binder) read(to types.OID, mod int32, s string) (types.Datum, error) {
 		}
 		defer b.opts.Memory.Shrink(need)
 	}
-	d, err := types.ParseText(to, mod, s, b.opts.Env)
+	d, err := types.ParseText(to, mod, s, env)
 	if err != nil {
 		return types.Null, err
 	}
