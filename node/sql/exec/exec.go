@@ -156,6 +156,7 @@ type runtime struct {
 	virtual map[*physical.Virtual]*keptRows
 	cached  map[expr.Expr]any
 	sets    []*rowSet
+	tested  int         // calls of truthy
 	until   time.Time   // what runs now ends then, see Try
 	stats   []nodeStats // by operator ID; nil unless measured
 }
@@ -357,6 +358,11 @@ func (rt *runtime) enter(ctx context.Context) {
 
 // truthy reports whether all conditions hold.
 func (rt *runtime) truthy(preds []expr.Expr, row []types.Datum) (bool, error) {
+	// A join may test each row of a batch against millions, and return none.
+	rt.tested++
+	if err := rt.yieldAt(rt.tested); err != nil {
+		return false, err
+	}
 	mark := rt.x.Eval.Held()
 	for _, p := range preds {
 		ok, err := expr.Truthy(&rt.x, p, row)

@@ -219,7 +219,7 @@ func (s *store) order(rt *runtime, ord *orderer) (order []int32, err error) {
 		idx[i] = int32(i)
 	}
 	slices.SortStableFunc(idx, func(a, b int32) int {
-		if steps++; steps%(1<<15) == 0 {
+		if steps++; steps%64 == 0 { // comparing two long jsonb values takes milliseconds
 			if err := rt.yield(); err != nil {
 				panic(stopped{err})
 			}

@@ -460,7 +460,10 @@ func (e *AnyArray) Eval(c *Ctx, row []types.Datum) (types.Datum, error) {
 	}
 	null := false
 	pair := [2]types.Datum{l}
-	for _, v := range r.Array().Values {
+	for i, v := range r.Array().Values {
+		if err := c.stoppedAt(i); err != nil {
+			return types.Null, err
+		}
 		pair[1] = v
 		ok, err := e.Cmp.Eval(c, pair[:])
 		if err != nil {
@@ -517,8 +520,11 @@ func (e *InList) Eval(c *Ctx, row []types.Datum) (types.Datum, error) {
 func (e *InList) scan(c *Ctx, row []types.Datum, l types.Datum) (types.Datum, error) {
 	null := false
 	pair := [2]types.Datum{l}
-	for _, x := range e.List {
-		var err error
+	for i, x := range e.List {
+		err := c.stoppedAt(i)
+		if err != nil {
+			return types.Null, err
+		}
 		if pair[1], err = x.Eval(c, row); err != nil {
 			return types.Null, err
 		}

@@ -5,6 +5,14 @@ import "github.com/atolldb/atoll/node/sql/types"
 // longList is from how many items on a list is hashed, once in an execution.
 const longList = 16
 
+// stoppedAt fails at some items of a list if the statement was canceled. An array may have a hundred million.
+func (c *Ctx) stoppedAt(i int) error {
+	if i%longList == longList-1 && c.Eval != nil && c.Eval.Stop() {
+		return c.Eval.Refusal()
+	}
+	return nil
+}
+
 // valueSet is the items of a list.
 type valueSet struct {
 	keys map[string]struct{}
@@ -64,7 +72,10 @@ func (c *Ctx) valueSet(e *AnyArray, typ types.OID, vals []types.Datum) (*valueSe
 func makeSet(c *Ctx, typ types.OID, vals []types.Datum) (*valueSet, error) {
 	s := &valueSet{keys: map[string]struct{}{}}
 	var key []byte
-	for _, v := range vals {
+	for i, v := range vals {
+		if err := c.stoppedAt(i); err != nil {
+			return nil, err
+		}
 		if v.IsNull() {
 			s.null = true
 			continue
