@@ -2,6 +2,8 @@ package exec_test
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,5 +48,32 @@ func TestLongLoopsLookForCancel(t *testing.T) {
 		}
 		rows.Close()
 		require.Greater(t, ctx.n, 10_000, stmt)
+	}
+}
+
+// TestConditionsDoNotDouble: each level doubled the condition that was pushed down through it.
+func TestConditionsDoNotDouble(t *testing.T) {
+	const levels = 16
+	query := "select a from " + strings.Repeat("(select a + a as a from ", levels) + "generate_series(0, 1) a" + strings.Repeat(") s", levels) + " where a > 0"
+	w := newWorld(t)
+	require.Equal(t, fmt.Sprintf("a:integer\n%d\nSELECT 1\n", 1<<levels), w.run(query, nil))
+	text := w.run("explain "+query, nil)
+	require.Contains(t, text, "Filter")
+	require.Less(t, len(text), 20_000)
+}
+
+// TestRepeatedOperandsAreBounded: these forms repeat their first operand, so that each level doubles the expression.
+func TestRepeatedOperandsAreBounded(t *testing.T) {
+	w := newWorld(t)
+	for _, form := range []string{"(%s between true and true)", "((%s, a) in ((true, 1), (false, 2)))"} {
+		nested := func(levels int) string {
+			e := "(a > 0)"
+			for range levels {
+				e = fmt.Sprintf(form, e)
+			}
+			return w.run("select "+e+" as x from generate_series(1, 1) a", nil)
+		}
+		require.Equal(t, "x:boolean\nt\nSELECT 1\n", nested(8), form)
+		require.Contains(t, nested(19), "54001", form)
 	}
 }

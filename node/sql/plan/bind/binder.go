@@ -74,8 +74,10 @@ type Binder struct {
 	// records are the rows that columns of type record hold, for their fields' names.
 	records map[expr.ColID]*expr.Row
 	depth   int
-	numbers types.Expansion // of the literals
-	Result  Result
+	// bound counts the expressions of the text so far, expanded the nodes that BETWEEN and IN made of them.
+	bound, expanded int
+	numbers         types.Expansion // of the literals
+	Result          Result
 }
 
 // Result is what the statement depends on.

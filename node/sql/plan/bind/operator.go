@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/parser/ast"
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -26,7 +27,7 @@ func (b *Binder) aExpr(x *exprCtx, n *ast.A_Expr) (expr.Expr, error) {
 	case ast.A_Expr_Kind_AEXPR_OP_ANY, ast.A_Expr_Kind_AEXPR_OP_ALL:
 		return b.anyArray(x, op, n)
 	case ast.A_Expr_Kind_AEXPR_IN:
-		return b.inList(x, op == "<>", n)
+		return b.expansion(b.inList(x, op == "<>", n))
 	case ast.A_Expr_Kind_AEXPR_DISTINCT, ast.A_Expr_Kind_AEXPR_NOT_DISTINCT:
 		return b.distinctFrom(x, n)
 	case ast.A_Expr_Kind_AEXPR_NULLIF:
@@ -49,9 +50,30 @@ func (b *Binder) aExpr(x *exprCtx, n *ast.A_Expr) (expr.Expr, error) {
 		return b.plainOperator(x, op, n)
 	case ast.A_Expr_Kind_AEXPR_BETWEEN, ast.A_Expr_Kind_AEXPR_NOT_BETWEEN,
 		ast.A_Expr_Kind_AEXPR_BETWEEN_SYM, ast.A_Expr_Kind_AEXPR_NOT_BETWEEN_SYM:
-		return b.between(x, n)
+		return b.expansion(b.between(x, n))
 	}
 	return nil, b.errorf(n.Location, pgerrcode.FeatureNotSupported, "this form of operator is not supported")
+}
+
+// The nodes that BETWEEN and IN may make in a statement: some for free, and some for each expression of its text.
+const freeExpansion, expansionEach = 200_000, 16
+
+// expansion counts the result of a form that repeats its first operand. Nested in each other, such forms double
+// the expression at each level, and the passes of the planner over it can't be canceled.
+func (b *Binder) expansion(e expr.Expr, err error) (expr.Expr, error) {
+	if _, once := e.(*expr.InList); once || err != nil {
+		return e, err
+	}
+	limit := freeExpansion + expansionEach*b.bound
+	expr.Walk(e, func(expr.Expr) bool {
+		b.expanded++
+		return b.expanded <= limit
+	})
+	if b.expanded > limit {
+		return nil, pgerror.New(pgerrcode.StatementTooComplex, "BETWEEN and IN expand the statement to more than %d operations", limit).
+			WithHint("They repeat their first operand. Compute it in a subquery.")
+	}
+	return e, nil
 }
 
 func (b *Binder) operands(x *exprCtx, n *ast.A_Expr) (l, r expr.Expr, err error) {

@@ -42,6 +42,7 @@ func (b *Binder) expr(x *exprCtx, n *ast.Node) (expr.Expr, error) {
 		return nil, b.errorf(-1, pgerrcode.StatementTooComplex, "stack depth limit exceeded")
 	}
 	defer func() { b.depth-- }()
+	b.bound++
 	if err := b.ctx.Err(); err != nil {
 		return nil, err
 	}

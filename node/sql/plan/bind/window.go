@@ -286,6 +286,9 @@ func (b *Binder) windowNodes(q *selectBody) error {
 	b.volatileKeys(q)
 	left := q.lv.wins
 	for len(left) > 0 {
+		if err := b.ctx.Err(); err != nil { // thousands of different windows take seconds
+			return err
+		}
 		w := &logical.Window{In: q.node, Partition: left[0].partition, Order: left[0].order}
 		var rest []*winCall
 		for _, c := range left {

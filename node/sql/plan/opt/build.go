@@ -364,6 +364,9 @@ type orderKey struct {
 // build makes the physical node for n that yields at least the columns of need. ordered says
 // whether its rows come in the order that was wanted.
 func (b *builder) build(n logical.Node, need logical.Set, want *order) (node physical.Node, ordered bool, err error) {
+	if err := b.stopped(); err != nil {
+		return nil, false, err
+	}
 	switch v := n.(type) {
 	case *logical.Scan:
 		return b.access(v, nil, need, want)
@@ -405,4 +408,12 @@ func (b *builder) build(n logical.Node, need logical.Set, want *order) (node phy
 		err = internal("no plan for %T", n)
 	}
 	return node, false, err
+}
+
+// stopped fails once nobody wants the plan any more.
+func (b *builder) stopped() error {
+	if b.opts.Stopped == nil {
+		return nil
+	}
+	return b.opts.Stopped()
 }

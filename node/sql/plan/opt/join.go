@@ -107,10 +107,8 @@ func (b *builder) joinInner(items []logical.Node, preds []expr.Expr, need logica
 			if done[i] || !have.Contains(deps[i]) {
 				continue
 			}
-			if b.opts.Stopped != nil { // hundreds of tables take seconds
-				if err := b.opts.Stopped(); err != nil {
-					return nil, err
-				}
+			if err := b.stopped(); err != nil { // hundreds of tables take seconds
+				return nil, err
 			}
 			j := &joiner{b: b, kind: logical.Inner, l: left, lcols: have, item: it, need: all, lateral: len(deps[i]) > 0}
 			both := clone(have)

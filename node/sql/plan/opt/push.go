@@ -116,17 +116,34 @@ func pushProject(v *logical.Project, preds []expr.Expr) logical.Node {
 	return filter(v, stay)
 }
 
+// maxSubstituted is up to how many operations substitute lets an expression grow. Each subquery
+// such as (SELECT a + a AS a …) doubles it: thirty of them would take minutes to plan.
+const maxSubstituted = 1000
+
+// operations counts what e computes.
+func operations(e expr.Expr) int {
+	n := 0
+	expr.Walk(e, func(x expr.Expr) bool {
+		switch x.(type) {
+		case *expr.Const, *expr.Param, *expr.Col, *expr.Relabel:
+		default:
+			n++
+		}
+		return true
+	})
+	return n
+}
+
 // substitute replaces columns by expressions; false if that would repeat something volatile
-// or a subquery, or if a subquery of e refers to a computed column.
+// or a subquery, if a subquery of e refers to a computed column, or if e would grow too large.
 func substitute(e expr.Expr, by map[expr.ColID]expr.Expr) (expr.Expr, bool) {
-	ok := !expr.IsVolatile(e)
+	ok, added := !expr.IsVolatile(e), 0
 	out, _ := expr.Rewrite(e, func(x expr.Expr) (expr.Expr, error) {
 		switch v := x.(type) {
 		case *expr.Col:
-			if n, found := by[v.ID]; found {
-				if expr.IsVolatile(n) || expr.HasSubquery(n) {
-					ok = false
-				}
+			if n, found := by[v.ID]; found && ok {
+				added += operations(n)
+				ok = added <= maxSubstituted && !expr.IsVolatile(n) && !expr.HasSubquery(n)
 				return n, nil
 			}
 		case *expr.Subquery:
@@ -142,7 +159,7 @@ func substitute(e expr.Expr, by map[expr.ColID]expr.Expr) (expr.Expr, bool) {
 		}
 		return x, nil
 	})
-	return out, ok
+	return out, ok && (added == 0 || added+operations(e) <= maxSubstituted)
 }
 
 func pushSetOp(v *logical.SetOp, preds []expr.Expr) logical.Node {

@@ -223,6 +223,9 @@ func (b *builder) window(v *logical.Window, need logical.Set) (physical.Node, er
 		}
 	}
 	in, _, err := b.build(v.In, below, nil)
+	if err == nil {
+		err = b.stopped() // each of thousands of windows copies the columns of all below it
+	}
 	if err != nil {
 		return nil, err
 	}
