@@ -91,18 +91,6 @@ func Comparator(oid OID) func(a, b Datum) int {
 	return Compare
 }
 
-func compareJSONText(a, b string) int {
-	if a == b {
-		return 0
-	}
-	x, err1 := ParseJSON(a, nil)
-	y, err2 := ParseJSON(b, nil)
-	if err1 != nil || err2 != nil { // a Datum's jsonb is canonical text; stay total regardless
-		return strings.Compare(a, b)
-	}
-	return CompareJSON(x, y)
-}
-
 // compareArray is array_cmp: element by element, then by their number, then by the dimensions.
 func compareArray(a, b *Array) int {
 	order := Comparator(a.Elem)
