@@ -287,3 +287,55 @@ func TestHoldersOfATable(t *testing.T) {
 		mustExec(t, holder, "rollback")
 	}
 }
+
+// TestWaitForOneOfSeveralTables: a statement that waits for its second table leaves the first one alone meanwhile.
+func TestWaitForOneOfSeveralTables(t *testing.T) {
+	dsns := startNodes(t, 2)
+	forgotten, change, other := connect(t, dsns[1]), connect(t, dsns[0]), connect(t, dsns[1])
+	mustExec(t, other, "set lock_timeout = '5s'")
+	for _, sql := range []string{"truncate s.a, s.b", "drop table if exists s.a, s.missing, s.b", "begin; lock s.a, s.b; commit", "drop schema s cascade"} {
+		mustExec(t, other, "drop schema if exists s cascade; create schema s; create table s.a (n int); create table s.b (n int)")
+		mustExec(t, forgotten, "begin; insert into s.b values (1)")
+		done := startBehind(t, change, other, sql)
+		mustExec(t, other, "insert into s.a values (1); insert into s.b values (2)")
+		mustExec(t, forgotten, "commit")
+		require.NoError(t, <-done, sql)
+	}
+}
+
+// TestAlterWaitsForAnIndexBuild: both succeed, whichever begins first.
+func TestAlterWaitsForAnIndexBuild(t *testing.T) {
+	dsns := startNodes(t, 2)
+	forgotten, first, second, admin := connect(t, dsns[1]), connect(t, dsns[0]), connect(t, dsns[1]), connect(t, dsns[0])
+	const alter = "alter table t alter n type bigint"
+	for _, pair := range [][2]string{{alter, "create index on t (n)"}, {"create index on t (n)", alter},
+		{alter, "create index concurrently on t (n)"}, {"create index concurrently on t (n)", alter}} {
+		mustExec(t, admin, "drop table if exists t; create table t (id int primary key, n int); insert into t select i, i from generate_series(1, 500) i")
+		mustExec(t, forgotten, "begin; insert into t values (0, 0)")
+		one, two := startBehind(t, first, admin, pair[0]), startBehind(t, second, admin, pair[1])
+		mustExec(t, forgotten, "commit")
+		require.NoError(t, <-one, pair)
+		require.NoError(t, <-two, pair)
+		var id int
+		require.NoError(t, admin.QueryRow(sqlContext(t), "select id from t where n = 7").Scan(&id))
+		require.Equal(t, 7, id)
+	}
+}
+
+// startBehind starts a statement, and returns once observer sees that it waits for another session.
+func startBehind(t *testing.T, c, observer *pgx.Conn, sql string) <-chan error {
+	pid, done := c.PgConn().PID(), make(chan error, 1)
+	go func() {
+		_, err := c.Exec(sqlContext(t), sql, pgx.QueryExecModeSimpleProtocol)
+		done <- err
+	}()
+	eventually(t, func() error {
+		var blockers []int32
+		err := observer.QueryRow(sqlContext(t), "select pg_blocking_pids($1)", pid).Scan(&blockers)
+		if err == nil && len(blockers) == 0 {
+			err = fmt.Errorf("%s does not wait", sql)
+		}
+		return err
+	})
+	return done
+}

@@ -49,7 +49,7 @@ func TestSchemaChangeOfALostNode(t *testing.T) {
 	c.Zone(t, "kill", victim)
 	require.Error(t, <-built, "the index was there before the node was lost")
 	start = time.Now()
-	// It is first taken out of force, then removed. Until then the table can't be altered (55006).
+	// It is first taken out of force, then removed. ALTER TABLE waits for that.
 	for _, step := range [][2]string{{"out of force", "INSERT INTO changed VALUES (-1, -1), (-2, -1)"}, {"gone", "ALTER TABLE changed ADD COLUMN late int"}} {
 		what, query := step[0], step[1]
 		eventually(t, time.Minute, "the unfinished index "+what, func() string {

@@ -121,7 +121,7 @@ type DescState uint8
 
 const (
 	DescPublic DescState = 1 + iota
-	// DescOffline: being changed as a whole; statements on it fail with 55006.
+	// DescOffline: being changed as a whole; statements on it wait.
 	DescOffline
 	// DescDropped: gone for everybody; its data waits for removal.
 	DescDropped

@@ -268,7 +268,7 @@ func (m *Manager) tryLock(ctx context.Context, req *lockRequest) (got granted, e
 			continue
 		}
 		if !ready && req.passed < maxPassed {
-			waited, err := m.awaitUsers(ctx, req, h.Name)
+			waited, err := m.awaitUsers(ctx, req)
 			if err != nil {
 				return got, err
 			}

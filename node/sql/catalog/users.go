@@ -74,7 +74,7 @@ func (m *Manager) usersOf(ctx context.Context, req *lockRequest) users {
 
 // awaitUsers returns when the object has no users, or when all those of one moment have ended within the
 // limit of a stall. It fails if the transaction is the victim of a deadlock.
-func (m *Manager) awaitUsers(ctx context.Context, req *lockRequest, name string) (waited bool, err error) {
+func (m *Manager) awaitUsers(ctx context.Context, req *lockRequest) (waited bool, err error) {
 	now := m.usersOf(ctx, req)
 	if len(now.serials) == 0 {
 		return false, ctx.Err()
@@ -91,8 +91,8 @@ func (m *Manager) awaitUsers(ctx context.Context, req *lockRequest, name string)
 		if lasted > limit-limit/5 {
 			if long++; long == 2 && !req.overlap {
 				req.overlap = true
-				m.cfg.Logger.Warn("a schema change waits because long transactions overlap; raise atoll.max_schema_stall in its session to let it go first",
-					"object", req.id, "name", name, "took", lasted, "limit", limit)
+				m.cfg.Logger.Warn("a schema change waits because long transactions keep its table in use; raise atoll.max_schema_stall in its session to let it go first",
+					"object", req.id, "took", lasted, "limit", limit)
 			}
 		} else {
 			req.stall = min(max(req.stall, 2*lasted), limit)
@@ -138,30 +138,6 @@ func (m *Manager) yields(ctx context.Context, req *lockRequest) bool {
 	ctx, cancel := context.WithTimeout(ctx, firstStall) // the object is offline
 	defer cancel()
 	return m.usersOf(ctx, req).upgrades
-}
-
-// AwaitPresentUsers waits until the transactions that use an object now have ended. An online change calls it
-// before its first step, so that those can still change or lock the object themselves. With besideReaders,
-// it does not wait for uses that only read. It fails with a RestartError if the object has another name or
-// other rights than d after the wait. REQUIRES: the transaction does not use the object.
-func (c *Collection) AwaitPresentUsers(ctx context.Context, d Descriptor, besideReaders bool) error {
-	return c.waiting(ctx, func(ctx context.Context) error {
-		req := &lockRequest{c: c, id: d.Head().ID, readers: besideReaders}
-		first := c.m.usersOf(ctx, req)
-		if len(first.serials) == 0 {
-			return ctx.Err()
-		}
-		w := c.waits(use{id: req.id, version: anyVersion, besideReaders: besideReaders})
-		defer w.end(ctx)
-		if _, _, err := c.m.outwait(ctx, req, w, first); err != nil {
-			return err
-		}
-		now, err := c.m.stored(ctx, req.id)
-		if err != nil {
-			return err
-		}
-		return sameTarget(d, now.Desc)
-	})
 }
 
 // explain adds the next step to a lock timeout that overlapping transactions have caused.

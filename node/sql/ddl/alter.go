@@ -65,14 +65,9 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	for _, c := range s.Cmds {
 		exclusive = exclusive || touchesRows(c.GetAlterTableCmd())
 	}
-	t, err := x.mutableTable(ctx, rel.Table, exclusive)
+	t, err := x.tableToAlter(ctx, rel.Table, exclusive)
 	if err != nil {
 		return err
-	}
-	if exclusive {
-		if err := settled(t); err != nil {
-			return err
-		}
 	}
 	a := &alteration{tableBuilder: tableBuilder{x: x, t: t}, old: t.Clone(), perRow: map[catalog.ColumnID]bool{},
 		missing: map[catalog.ColumnID]types.Datum{}, convert: map[catalog.ColumnID]func([]types.Datum) (types.Datum, error){}}
@@ -89,16 +84,37 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	return a.finish(ctx)
 }
 
-// settled refuses a table of which an index is being built or removed: that work reads the
-// rows where they are now.
-func settled(t *catalog.Table) error {
-	for _, ix := range t.Indexes {
-		if ix.State != catalog.StatePublic {
-			return pgerror.New(pgerrcode.ObjectInUse, "index %q of table %q is being built or removed", ix.Name, t.Name).
-				WithHint("Wait until that is done. If its statement was interrupted, drop the index.")
-		}
+// tableToAlter is mutableTable for ALTER TABLE, which can't change rows while an index is built or removed.
+func (x *Executor) tableToAlter(ctx context.Context, t *catalog.Table, exclusive bool) (*catalog.Table, error) {
+	if !exclusive {
+		return x.mutableTable(ctx, t, false)
 	}
-	return nil
+	cat := x.Session.Catalog()
+	if err := cat.CheckOwner(ctx, x.Session.User().ID, t); err != nil {
+		return nil, err
+	}
+	mayWait, err := cat.AwaitIndexes(ctx, t)
+	if err != nil {
+		return nil, err
+	}
+	if t, err = x.lockedTable(ctx, t, true); err != nil {
+		return nil, err
+	}
+	return t, settled(t, mayWait)
+}
+
+// settled refuses a locked table of which an index is being built or removed: that work reads the rows where they
+// are now. If the statement may wait for that work, it runs again to do so.
+func settled(t *catalog.Table, mayWait bool) error {
+	switch ix := t.UnfinishedIndex(); {
+	case ix == nil:
+		return nil
+	case mayWait:
+		return &catalog.RestartError{Reason: "index " + ix.Name + " is being built or removed"}
+	default:
+		return pgerror.New(pgerrcode.ObjectInUse, "index %q of table %q is being built or removed", ix.Name, t.Name).
+			WithHint("Wait until that is done. If its statement was interrupted, drop the index.")
+	}
 }
 
 // alterOnline runs the commands that need no exclusive use although they touch all rows.
@@ -132,7 +148,7 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 		if con == nil || con.Kind != catalog.UniqueConstraint {
 			return false, nil
 		}
-		if settled(t) == nil {
+		if t.UnfinishedIndex() == nil {
 			if free, err := cat.TryLock(ctx, t.ID); free || err != nil {
 				return false, err
 			}

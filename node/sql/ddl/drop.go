@@ -66,6 +66,12 @@ func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt, cascade b
 		return pgerror.New(pgerrcode.FeatureNotSupported, "DROP INDEX CONCURRENTLY does not support dropping multiple objects")
 	}
 	word := strings.ToLower(objectWord(s.RemoveType))
+	if s.RemoveType != ast.ObjectType_OBJECT_INDEX {
+		err := x.awaitRelations(ctx, s.Objects, func(o *ast.Node) (string, string, error) { return x.qualified(list(o.GetList().GetItems())) })
+		if err != nil {
+			return err
+		}
+	}
 	var found []*catalog.Relation
 	for _, o := range s.Objects {
 		schema, name, err := x.qualified(list(o.GetList().GetItems()))
@@ -360,6 +366,9 @@ func (x *Executor) dropSchema(ctx context.Context, name string, missingOK, casca
 
 func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 	cat := x.Session.Catalog()
+	if err := x.awaitRelations(ctx, s.Relations, func(n *ast.Node) (string, string, error) { return x.rangeVar(n.GetRangeVar()) }); err != nil {
+		return err
+	}
 	for _, n := range s.Relations {
 		r := n.GetRangeVar()
 		schema, name, err := x.rangeVar(r)
@@ -412,7 +421,7 @@ func (x *Executor) truncateTable(ctx context.Context, t *catalog.Table) error {
 	if err != nil {
 		return err
 	}
-	if err := settled(m); err != nil {
+	if err := settled(m, false); err != nil {
 		return err
 	}
 	for _, ix := range m.DeletableIndexes() {

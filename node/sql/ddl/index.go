@@ -174,7 +174,7 @@ func (x *Executor) takesSmall(ctx context.Context, t *catalog.Table) (bool, erro
 	if x.Session.InBlock() || cat.Created(t.ID) {
 		return true, nil
 	}
-	if settled(t) != nil {
+	if t.UnfinishedIndex() != nil {
 		return false, nil
 	}
 	rows, err := cat.Query().Scan(ctx, t.IndexSpan(&t.Primary), smallTable+1)
@@ -330,7 +330,7 @@ func (x *Executor) dropIndex(ctx context.Context, t *catalog.Table, index catalo
 	}
 	if only && !x.Session.InBlock() && !cat.Created(t.ID) {
 		free := false
-		if !concurrent && settled(t) == nil {
+		if !concurrent && t.UnfinishedIndex() == nil {
 			var err error
 			if free, err = cat.TryLock(ctx, t.ID); err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/parser/ast"
 )
 
 // lockRelation waits for the transactions that use a table or sequence, and keeps new ones out. Statements
@@ -60,8 +61,26 @@ func (x *Executor) lockForDrop(ctx context.Context, r *catalog.Relation) (err er
 	return nil
 }
 
+// awaitRelations waits for the long users of all relations that a statement names, before it locks the first.
+func (x *Executor) awaitRelations(ctx context.Context, nodes []*ast.Node, split func(*ast.Node) (schema, name string, err error)) error {
+	var names []catalog.QualifiedName
+	for _, n := range nodes {
+		if schema, name, err := split(n); err == nil { // the statement reports the error in its turn
+			names = append(names, catalog.QualifiedName{Schema: schema, Name: name})
+		}
+	}
+	return x.Session.Catalog().AwaitNamed(ctx, x.Session.Path(), names, false)
+}
+
 // lockMembers locks the tables of a schema, then its sequences.
 func (x *Executor) lockMembers(ctx context.Context, members []catalog.Descriptor) error {
+	ids := make([]catalog.ID, len(members))
+	for i, d := range members {
+		ids[i] = d.Head().ID
+	}
+	if err := x.Session.Catalog().AwaitLockable(ctx, ids, false); err != nil {
+		return err
+	}
 	for _, kind := range []catalog.Kind{catalog.KindTable, catalog.KindSequence} {
 		for _, d := range members {
 			if d.Kind() != kind {

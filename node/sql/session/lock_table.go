@@ -38,6 +38,15 @@ func (s *Session) lockTables(ctx context.Context, n *ast.LockStmt) error {
 		defer s.limitWaits(view)
 		view.LimitWaits(func() time.Duration { return noWait })
 	}
+	if mode >= catalog.Share && !n.Nowait {
+		var names []catalog.QualifiedName
+		for _, r := range n.Relations {
+			names = append(names, catalog.QualifiedName{Schema: r.GetRangeVar().Schemaname, Name: r.GetRangeVar().Relname})
+		}
+		if err := s.catalogView().AwaitNamed(ctx, s.catalogPath(), names, mode < catalog.AccessExclusive); err != nil {
+			return err
+		}
+	}
 	for _, r := range n.Relations {
 		err := s.lockTable(ctx, r.GetRangeVar(), mode)
 		var pe *pgerror.Error
