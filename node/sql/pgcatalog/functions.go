@@ -184,6 +184,9 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 	if err != nil {
 		return 0, err
 	}
+	if err := checkParts(reg, name, len(parts)); err != nil {
+		return 0, err
+	}
 	last := parts[len(parts)-1]
 	if reg == types.OIDOID { // a database, in builtins' convention
 		return f.database(last)
@@ -194,7 +197,7 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 	}
 	switch reg {
 	case types.OIDRegClass:
-		if len(parts) > 3 || len(parts) == 3 && parts[0] != f.Query.Path.DatabaseName {
+		if len(parts) == maxNameParts && parts[0] != f.Query.Path.DatabaseName {
 			return 0, pgerror.New(pgerrcode.FeatureNotSupported, "cross-database references are not implemented: %q", name)
 		}
 		r, err := f.Query.Catalog.IdentifyRelation(f.Ctx, f.Query.Path, schema, last)
@@ -227,6 +230,19 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 		return regtype(name, last, schema)
 	}
 	return regStatic(reg, name, last, schema)
+}
+
+// checkParts refuses a name with more parts than its kind of object can have.
+func checkParts(reg types.OID, name string, parts int) error {
+	switch {
+	case parts > 1 && (reg == types.OIDRegRole || reg == types.OIDRegNamespace):
+		return pgerror.New(pgerrcode.InvalidName, "invalid name syntax")
+	case parts <= maxNameParts:
+		return nil
+	case reg == types.OIDRegClass:
+		return pgerror.New(pgerrcode.SyntaxError, "improper relation name (too many dotted names): %s", types.TruncateName(name))
+	}
+	return pgerror.New(pgerrcode.SyntaxError, "improper qualified name (too many dotted names): %s", types.TruncateName(name))
 }
 
 func (f *Functions) database(name string) (types.OID, error) {
@@ -358,8 +374,12 @@ func sameArguments(r []types.Datum, t *table, args string) (bool, error) {
 	return true, nil
 }
 
+// maxNameParts are those of database.schema.object.
+const maxNameParts = 3
+
 // SplitName splits a qualified name as SQL writes it: quoted parts keep their case, others
-// are folded (PostgreSQL's stringToQualifiedNameList).
+// are folded (PostgreSQL's stringToQualifiedNameList). Nothing can cancel it, so it stops
+// after the first part that is one too many for any name.
 func SplitName(s string) ([]string, error) {
 	bad := pgerror.New(pgerrcode.InvalidName, "invalid name syntax")
 	var out []string
@@ -407,7 +427,7 @@ func SplitName(s string) ([]string, error) {
 		for i < len(s) && s[i] == ' ' {
 			i++
 		}
-		if i >= len(s) {
+		if i >= len(s) || len(out) > maxNameParts {
 			return out, nil
 		}
 		if s[i] != '.' {

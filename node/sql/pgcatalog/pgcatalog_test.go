@@ -11,6 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/catalog/catalogtest"
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 	"github.com/stretchr/testify/require"
 )
@@ -272,6 +273,20 @@ func TestDefinitions(t *testing.T) {
 		r = find(t, ctx, q, catalog.AtollSchema, "jobs", "kind", "decommission")
 		require.Equal(t, []string{"7", ""}, []string{r[0]["total_bytes"], r[0]["seconds_left"]}, "how long is not known")
 	})
+}
+
+// Nothing can cancel the reading of a name, so it must not take longer for more parts.
+func TestNameOfManyParts(t *testing.T) {
+	name := strings.Repeat("a.", 100_000) + "a"
+	require.Less(t, testing.AllocsPerRun(1, func() { _, _ = SplitName(name) }), 100.0)
+	for reg, code := range map[types.OID]string{types.OIDRegClass: "42601", types.OIDRegType: "42601", types.OIDRegProcedure: "42601",
+		types.OIDRegRole: "42602", types.OIDRegNamespace: "42602"} {
+		_, err := (&Functions{}).ObjectOID(reg, name)
+		var pe *pgerror.Error
+		require.ErrorAs(t, err, &pe)
+		require.Equal(t, code, pe.Code)
+		require.Less(t, len(pe.Message), 200)
+	}
 }
 
 func FuzzSplitName(f *testing.F) {
