@@ -98,6 +98,7 @@ func TestDifferences(t *testing.T) {
 	p := connect(t)
 	t.Run("files", p.files)
 	t.Run("rights", p.rights)
+	t.Run("lock rights", p.lockRights)
 	t.Run("queries", p.queries)
 	t.Run("writes", p.writes)
 }

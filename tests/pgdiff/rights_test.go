@@ -70,3 +70,26 @@ func (p *pair) rights(t *testing.T) {
 		p.both(t, s)
 	}
 }
+
+// lockRights compares which privilege lets a role lock a table in which mode.
+func (p *pair) lockRights(t *testing.T) {
+	p.fresh(t)
+	for _, s := range []string{"DROP ROLE IF EXISTS pgdiff_locker", "CREATE ROLE pgdiff_locker", "GRANT USAGE ON SCHEMA pgdiff TO pgdiff_locker", "CREATE TABLE t (id int)"} {
+		p.both(t, s)
+	}
+	for _, granted := range []string{"SELECT", "INSERT", "UPDATE", "DELETE", "TRUNCATE", "REFERENCES", "TRIGGER", "ALL"} {
+		p.both(t, "GRANT "+granted+" ON t TO pgdiff_locker")
+		for _, mode := range []string{"ACCESS SHARE", "ROW SHARE", "ROW EXCLUSIVE", "SHARE UPDATE EXCLUSIVE", "SHARE", "SHARE ROW EXCLUSIVE", "EXCLUSIVE", "ACCESS EXCLUSIVE"} {
+			p.both(t, "BEGIN")
+			p.both(t, "SET LOCAL ROLE pgdiff_locker")
+			if got, want, diff := p.run(t, Simple, Compare{}, "LOCK TABLE t IN "+mode+" MODE"); diff != "" {
+				t.Errorf("%s with %s: %s\n  Atoll: %s\n  PostgreSQL: %s", mode, granted, diff, got, want)
+			}
+			p.both(t, "ROLLBACK")
+		}
+		p.both(t, "REVOKE ALL ON t FROM pgdiff_locker")
+	}
+	for _, s := range []string{"DROP TABLE t", "REVOKE ALL ON SCHEMA pgdiff FROM pgdiff_locker", "DROP ROLE pgdiff_locker"} {
+		p.both(t, s)
+	}
+}

@@ -171,10 +171,10 @@ func (s *Session) opens(st *parser.Statement) (done func()) {
 
 func (s *Session) mayLock(ctx context.Context, t *catalog.Table, mode catalog.LockMode) error {
 	want := catalog.PrivUpdate | catalog.PrivDelete | catalog.PrivTruncate
-	switch {
-	case mode == catalog.AccessShare:
-		want |= catalog.PrivSelect
-	case mode <= catalog.RowExclusive:
+	switch mode { // as in PostgreSQL 15; later versions allow more
+	case catalog.AccessShare:
+		want = catalog.PrivSelect
+	case catalog.RowExclusive:
 		want |= catalog.PrivInsert
 	}
 	ok, err := s.catalogView().HasPrivilege(ctx, s.roleID, t, want, true)
