@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"context"
+	"strconv"
 	"strings"
 	"time"
 
@@ -103,10 +104,11 @@ func (x *Executor) indexDef(ctx context.Context, t *catalog.Table, s *ast.IndexS
 			return nil, pgerror.New(pgerrcode.UndefinedColumn, "column %q does not exist", p.GetIndexElem().GetName())
 		}
 		ix.Stored = append(ix.Stored, c.ID)
+		cols = append(cols, c.Name)
 	}
 	setSuffix(t, ix)
 	if ix.Name = s.Idxname; ix.Name == "" {
-		ix.Name, err = x.freeName(ctx, t.Database, t.Schema, t.Name, strings.Join(cols, "_"), "idx", nil)
+		ix.Name, err = x.freeName(ctx, t.Database, t.Schema, t.Name, columnsInName(cols), "idx", nil)
 		if err != nil {
 			return nil, err
 		}
@@ -130,6 +132,21 @@ func (x *Executor) indexDef(ctx context.Context, t *catalog.Table, s *ast.IndexS
 	}
 	ix.ID, ix.Storage = id, uint32(id+1)
 	return ix, nil
+}
+
+// columnsInName is the part of an index's default name that its key and INCLUDE columns make. A column that
+// comes again gets a number (PostgreSQL's ChooseIndexColumnNames).
+func columnsInName(cols []string) string {
+	var names []string
+	taken := map[string]bool{}
+	for _, col := range cols[:min(len(cols), catalog.MaxNameLen)] { // no more of them fit into a name
+		name := col
+		for i := 1; taken[name]; i++ {
+			name = col + strconv.Itoa(i)
+		}
+		names, taken[name] = append(names, name), true
+	}
+	return strings.Join(names, "_")
 }
 
 // addIndex adds a secondary index, and its constraint if there is one.

@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -389,7 +390,7 @@ func (b *tableBuilder) key(ctx context.Context, c *ast.Constraint, cols []string
 		return err
 	}
 	if ix.Name = c.Conname; ix.Name == "" {
-		name2, label := strings.Join(cols, "_"), "key"
+		name2, label := columnsInName(slices.Concat(cols, list(c.Including))), "key"
 		if primary {
 			name2, label = "", "pkey"
 		}
