@@ -327,12 +327,13 @@ func (d *setting) parseInt(value string) (string, error) {
 	if err != nil {
 		return "", d.invalid(value)
 	}
-	return d.inRange(n)
+	return d.inRange(n, "")
 }
 
-func (d *setting) inRange(n int64) (string, error) {
+// inRange checks a number; suffix names its unit in the error.
+func (d *setting) inRange(n int64, suffix string) (string, error) {
 	if n < d.min || (d.max > 0 && n > d.max) {
-		return "", pgerror.New(pgerrcode.InvalidParameterValue, "%d is outside the valid range for parameter %q (%d .. %d)", n, d.name, d.min, d.max)
+		return "", pgerror.New(pgerrcode.InvalidParameterValue, "%d%s is outside the valid range for parameter %q (%d .. %d)", n, suffix, d.name, d.min, d.max)
 	}
 	return strconv.FormatInt(n, 10), nil
 }
@@ -340,6 +341,7 @@ func (d *setting) inRange(n int64) (string, error) {
 // units are what a setting's value may end with: the largest first, as SHOW prints it.
 type units struct {
 	of   []unit
+	base string // that of a bare number
 	hint string
 }
 
@@ -350,9 +352,9 @@ type unit struct {
 
 var (
 	timeUnits = units{of: []unit{{"d", 86_400_000}, {"h", 3_600_000}, {"min", 60_000}, {"s", 1000}, {"ms", 1}, {"us", 0.001}},
-		hint: `Valid units for this parameter are "us", "ms", "s", "min", "h", and "d".`}
+		base: "ms", hint: `Valid units for this parameter are "us", "ms", "s", "min", "h", and "d".`}
 	memoryUnits = units{of: []unit{{"TB", 1 << 30}, {"GB", 1 << 20}, {"MB", 1 << 10}, {"kB", 1}, {"B", 1.0 / 1024}},
-		hint: `Valid units for this parameter are "B", "kB", "MB", "GB", and "TB".`}
+		base: "kB", hint: `Valid units for this parameter are "B", "kB", "MB", "GB", and "TB".`}
 )
 
 // parseUnits reads a number with one of PostgreSQL's units.
@@ -378,7 +380,11 @@ func (d *setting) parseUnits(value string, u units) (string, error) {
 	if scale == 0 {
 		return "", d.invalid(value).WithHint("%s", u.hint)
 	}
-	return d.inRange(int64(f*scale + 0.5))
+	n := math.RoundToEven(f * scale)
+	if n < math.MinInt32 || n > math.MaxInt32 {
+		return "", d.invalid(value).WithHint("Value exceeds integer range.")
+	}
+	return d.inRange(int64(n), " "+u.base)
 }
 
 func (d *setting) parseString(value string) (string, error) {

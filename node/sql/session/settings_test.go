@@ -79,6 +79,20 @@ func TestNormalizeRefuses(t *testing.T) {
 	}
 }
 
+func TestRangeErrorNamesTheValue(t *testing.T) {
+	for _, tc := range []struct{ name, in, want string }{
+		{"atoll.max_schema_stall", "-1", `-1 ms is outside the valid range for parameter "atoll.max_schema_stall" (250 .. 2147483647)`},
+		{"statement_timeout", "-1", `-1 ms is outside the valid range`},
+		{"statement_timeout", "-1s", `-1000 ms is outside the valid range`},
+		{"statement_timeout", "99999999999999999999999", `invalid value for parameter "statement_timeout": "99999999999999999999999"`},
+		{"work_mem", "-1", `-1 kB is outside the valid range`},
+		{"extra_float_digits", "17", `17 is outside the valid range`},
+	} {
+		_, err := normalize(tc.name, tc.in)
+		require.ErrorContains(t, err, tc.want)
+	}
+}
+
 // Every default must be a value that SET would take.
 func TestDefaultsAreValid(t *testing.T) {
 	for _, d := range settingTable {
