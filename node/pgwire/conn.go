@@ -261,7 +261,8 @@ func (c *conn) open(msg *pgproto3.StartupMessage) error {
 	c.send(&pgproto3.AuthenticationOk{})
 	sess, err := c.srv.engine.Connect(c.ctx, ConnectParams{
 		User: user, Database: database, Settings: settings,
-		RemoteAddr: c.nc.RemoteAddr().String(), ProcessID: c.pid, Notify: c, Reserved: reserved, Terminate: c.shutdown, Interrupt: c.raw.interrupt, Deallocate: c.deallocate, KeepPortals: c.keepPortals,
+		RemoteAddr: c.nc.RemoteAddr().String(), ProcessID: c.pid, Notify: c, Reserved: reserved, Terminate: c.shutdown, Interrupt: c.raw.interrupt, Sending: c.raw.sending,
+		Deallocate: c.deallocate, KeepPortals: c.keepPortals,
 	})
 	if err != nil {
 		c.srv.dismiss(c)

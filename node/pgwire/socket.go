@@ -86,6 +86,13 @@ func (s *socket) doomed() bool {
 	return s.missed
 }
 
+// sending reports whether a flush is under way. It lasts for as long as the client does not read.
+func (s *socket) sending() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.flushing
+}
+
 func (s *socket) stopped() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -122,6 +122,26 @@ func TestClientsThatDoNotRead(t *testing.T) {
 	require.NoError(t, err, "their locks are free")
 }
 
+// TestWaitForAClientThatDoesNotRead: all nodes show the wait while it lasts.
+func TestWaitForAClientThatDoesNotRead(t *testing.T) {
+	dsns := startNodes(t, 2)
+	reader := send(t, dsns[0], "select repeat('x', 1000) from generate_series(1, 1000000)")
+	sleeper := send(t, dsns[0], "select pg_sleep(600)")
+	for _, dsn := range dsns {
+		admin := connect(t, dsn)
+		for pid, want := range map[uint32]string{reader.PID(): "active Client ClientWrite", sleeper.PID(): "active"} {
+			eventually(t, func() error {
+				var got string
+				err := admin.QueryRow(sqlContext(t), "select concat_ws(' ', state, wait_event_type, wait_event) from pg_stat_activity where pid = $1", int32(pid)).Scan(&got)
+				if err == nil && got != want {
+					err = fmt.Errorf("%q, want %q", got, want)
+				}
+				return err
+			})
+		}
+	}
+}
+
 // heap returns what is in use after a collection.
 func heap() uint64 {
 	runtime.GC()

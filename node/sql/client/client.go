@@ -29,6 +29,8 @@ type ConnectParams struct {
 	// Interrupt lets a row or message that waits for a client that does not read return with
 	// context.Canceled. Only while a statement runs: what was to be sent leaves with what follows.
 	Interrupt func()
+	// Sending reports whether output is being written to the client. Any goroutine may call it.
+	Sending func() bool
 	// Deallocate drops a statement that the protocol prepared, or all if name is empty. It reports
 	// whether there was one.
 	Deallocate func(name string) bool

@@ -125,7 +125,7 @@ const connectTimeout = 20 * time.Second
 // Connect implements client.Engine.
 func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Session, error) {
 	s := &Session{
-		eng: e, ctx: ctx, notify: p.Notify, user: p.User, loginUser: p.User, database: p.Database, pid: p.ProcessID, remote: p.RemoteAddr, terminate: p.Terminate, interrupt: p.Interrupt, deallocateWire: p.Deallocate, keepPortals: p.KeepPortals,
+		eng: e, ctx: ctx, notify: p.Notify, user: p.User, loginUser: p.User, database: p.Database, pid: p.ProcessID, remote: p.RemoteAddr, terminate: p.Terminate, interrupt: p.Interrupt, sending: p.Sending, deallocateWire: p.Deallocate, keepPortals: p.KeepPortals,
 		started: time.Now(), vars: newSettings(), env: types.DefaultEnv(), reported: map[string]string{},
 		named: map[string]*namedStatement{}, cursors: map[string]*cursor{},
 		holds: holdings{budget: exec.NewMemory("session", "--query-memory", e.cfg.QueryMemory, e.memory)},

@@ -34,9 +34,10 @@ type Session struct {
 	roleID     catalog.ID    // the current role: SET ROLE may change it
 	role       *catalog.Role // as the newest transaction saw it
 	pid        uint32
-	remote     string // the client's address
-	terminate  func() // ends the connection
-	interrupt  func() // see client.ConnectParams
+	remote     string      // the client's address
+	terminate  func()      // ends the connection
+	interrupt  func()      // see client.ConnectParams
+	sending    func() bool // the same
 	// deallocateWire drops statements that the protocol prepared; see client.ConnectParams, also for keepPortals.
 	deallocateWire func(name string) bool
 	keepPortals    func(keep func(client.Portal) bool)
