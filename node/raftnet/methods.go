@@ -75,6 +75,8 @@ const (
 	MethodInitStatus  Method = 52
 	MethodJoin        Method = 53
 	MethodPing        Method = 54
+	// MethodInitPending asks why a new node has not served SQL yet, in words; empty: it has (package server).
+	MethodInitPending Method = 55
 
 	// Replica administration, handled by the store.
 	MethodAdmin         Method = 60
@@ -123,6 +125,6 @@ func (m Method) lazy() bool { return m == MethodRaftHeartbeat }
 // anonymous reports whether a caller without a node identity may use the method.
 // MethodDirectoryAnnounce and what recovers a cluster carry the cluster's ID themselves.
 func (m Method) anonymous() bool {
-	return m >= MethodInitPropose && m <= MethodPing || m == MethodDirectoryAnnounce ||
+	return m >= MethodInitPropose && m <= MethodInitPending || m == MethodDirectoryAnnounce ||
 		m >= MethodRecoveryInventory && m <= MethodRecoveryStep
 }

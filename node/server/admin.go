@@ -64,7 +64,7 @@ const foundRetry = 200 * time.Millisecond
 // context is done, since nodes may still be starting; a refusal ends it at once. password becomes
 // that of role postgres (empty: it has none, and nobody can log in where certificates are used); a
 // cluster that stands already keeps its own; later are nodes that may have joined it. waiting is told
-// why a try failed, once for each new reason.
+// why a try failed, once for each new reason. Found returns once the founding members accept logins.
 func Found(ctx context.Context, clusterID string, addrs, later []string, certs, password string, waiting func(error)) (*cluster.Standing, error) {
 	var verifier string
 	if password != "" {
@@ -81,6 +81,9 @@ func Found(ctx context.Context, clusterID string, addrs, later []string, certs, 
 	var said string
 	for {
 		stands, err := cluster.Init(ctx, net, clusterID, addrs, verifier, later...)
+		if err == nil {
+			err = pendingMember(ctx, net, stands)
+		}
 		if err == nil || errors.Is(err, cluster.ErrRefused) {
 			return stands, err
 		}
@@ -94,6 +97,38 @@ func Found(ctx context.Context, clusterID string, addrs, later []string, certs, 
 		case <-time.After(foundRetry):
 		}
 	}
+}
+
+// pendingWait bounds how long a node may take to say whether it has served.
+const pendingWait = 5 * time.Second
+
+// pendingMember names a founding member that has not served SQL yet: until the catalog is made, not even
+// the first password works. Those that do not answer are passed over, since a cluster stands without them.
+func pendingMember(ctx context.Context, net cluster.AddrCaller, stands *cluster.Standing) error {
+	for _, n := range stands.Nodes {
+		if stands.Plan == nil || int(n.ID) > len(stands.Plan.Members) { // it joined later
+			continue
+		}
+		cctx, cancel := context.WithTimeout(ctx, pendingWait)
+		why, err := net.CallAddr(cctx, n.Addr, raftnet.MethodInitPending, nil)
+		cancel()
+		switch {
+		case err == nil && len(why) > 0:
+			return fmt.Errorf("the cluster is founded, but node %d at %s does not serve yet: %s", n.ID, n.Addr, why)
+		case err != nil && ctx.Err() != nil:
+			return fmt.Errorf("the cluster is founded, but node %d at %s has not said whether it serves: %w", n.ID, n.Addr, err)
+		}
+	}
+	return nil
+}
+
+// whyPending answers pendingMember. A node that has served once has nothing to say, whatever ails it now:
+// to repeat init must stay harmless.
+func (s *Server) whyPending(context.Context, keys.NodeID, []byte) ([]byte, error) {
+	if !s.pending.Load() {
+		return nil, nil
+	}
+	return []byte(*s.state.Load()), nil
 }
 
 // operator returns a network without identity, from which nodes can be called by their addresses. With

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"crypto/tls"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -53,6 +54,28 @@ func startSecureNode(t *testing.T) (sql, web string) {
 		return err
 	})
 	return sql, web
+}
+
+// TestPasswordWorksOnceFounded: scripts log in as soon as atoll init has returned, and try only once.
+func TestPasswordWorksOnceFounded(t *testing.T) {
+	certs := t.TempDir()
+	ca := newCert(t, "ca", nil)
+	newCert(t, NodeName, ca).write(t, certs, time.Now(), ca)
+	peers, sqls := []string{freeAddr(t), freeAddr(t), freeAddr(t)}, []string{freeAddr(t), freeAddr(t), freeAddr(t)}
+	for i := range peers {
+		c := Config{StoreDir: filepath.Join(t.TempDir(), "store"), Zone: fmt.Sprint("z", i), Listen: peers[i], SQLListen: sqls[i], HTTPListen: freeAddr(t),
+			Join: peers, CertsDir: certs, CacheBytes: 8 << 20, ShutdownGrace: time.Second}
+		done := make(chan error, 1)
+		go func() { done <- Run(t.Context(), c) }()
+		t.Cleanup(func() { require.NoError(t, <-done) })
+	}
+	for range 2 { // to repeat it is harmless
+		_, err := Found(sqlContext(t), "7d2e7b60-3c57-4d0c-a3b8-1f1c2d3e4f50", peers, nil, certs, "secret", func(error) {})
+		require.NoError(t, err)
+		for _, addr := range sqls {
+			mustExec(t, connect(t, "postgres://postgres:secret@"+addr+"/postgres?sslmode=require"), "select 1")
+		}
+	}
 }
 
 // saltOf returns what a node shows of a role before it asks for a proof.

@@ -52,6 +52,8 @@ type Server struct {
 	state atomic.Pointer[string] // why the node is not ready
 	// newborn is true while the store has no identity: it waits to be founded or admitted.
 	newborn atomic.Bool
+	// pending is true from a start without identity until the node is ready for the first time.
+	pending atomic.Bool
 }
 
 // sqlLayer is what stands above a Node.
@@ -240,8 +242,10 @@ func (s *Server) listen(resolve func(keys.NodeID) (string, bool), boots raftnet.
 		if _, has, err := local.Identity(); err == nil && !has {
 			s.newborn.Store(true)
 			s.notReady("it belongs to no cluster: run atoll init, or wait until a node of --join admits it")
+			s.pending.Store(true)
 		}
 	}
+	t.Handle(raftnet.MethodInitPending, s.whyPending)
 	return t, nil
 }
 
@@ -345,6 +349,7 @@ func (s *Server) watchReadiness(ctx context.Context, n *host.Node) {
 		s.ready.Store(err == nil && ctx.Err() == nil)
 		wait := readyEvery
 		if err == nil {
+			s.pending.Store(false)
 			wait = time.Second
 		}
 		select {
