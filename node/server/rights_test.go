@@ -191,6 +191,90 @@ func TestStartupRole(t *testing.T) {
 	}
 }
 
+// TestForgedIdentity: a session keeps its roles as "<id> <superuser> <name>". No client can put such a value there.
+func TestForgedIdentity(t *testing.T) {
+	dsn := startNode(t)
+	admin := connect(t, dsn)
+	mustExec(t, admin, "create role r login; create table secret (v int)")
+	mustExec(t, admin, "create database d owner r")
+	var id uint32
+	require.NoError(t, admin.QueryRow(sqlContext(t), "select oid from pg_roles where rolname = 'postgres'").Scan(&id))
+	forged := fmt.Sprintf("%d true postgres", id)
+	run := func(c *pgx.Conn, sql string) error {
+		_, err := c.Exec(sqlContext(t), sql, pgx.QueryExecModeSimpleProtocol)
+		return err
+	}
+	stays := func(c *pgx.Conn, user, after string) {
+		t.Helper()
+		for _, sql := range []string{"select 1", "set session_authorization from current", "set role from current", "reset role",
+			"reset session authorization", "reset session_authorization", "select set_config('session_authorization', null, false)", "reset all", "discard all"} {
+			require.NoError(t, run(c, sql), "%s; %s", after, sql)
+			var who string
+			require.NoError(t, c.QueryRow(sqlContext(t), "select concat_ws('/', session_user, current_user, current_setting('is_superuser'))", pgx.QueryExecModeSimpleProtocol).Scan(&who))
+			require.Equal(t, user+"/"+user+"/off", who, "%s; %s", after, sql)
+			require.Equal(t, "42501", sqlState(t, run(c, "create role intruder")), "%s; %s", after, sql)
+		}
+	}
+	login := func(user, database string, params map[string]string) (*pgx.Conn, error) {
+		cfg, err := pgx.ParseConfig(dsn)
+		require.NoError(t, err)
+		cfg.User, cfg.Database, cfg.RuntimeParams = user, database, params
+		return pgx.ConnectConfig(sqlContext(t), cfg)
+	}
+	loginStays := func(user, after string) {
+		t.Helper()
+		c, err := login(user, "d", nil)
+		require.NoError(t, err, after)
+		defer c.Close(context.Background())
+		stays(c, user, after)
+	}
+
+	r := connect(t, as("r", dsn))
+	for _, name := range []string{"session_authorization", "Session_Authorization", "role", "ROLE"} {
+		for _, value := range []string{"postgres", forged, fmt.Sprintf("%d true r", id)} {
+			for _, params := range []map[string]string{{name: value}, {"options": "-c " + name + "=" + value},
+				{"options": "--" + name + "=" + strings.ReplaceAll(value, " ", `\ `)}} {
+				_, err := login("r", "d", params)
+				require.Contains(t, []string{"55P02", "42501", "22023", "42601"}, sqlState(t, err), "%v", params)
+			}
+			for _, form := range []string{`set "%s" = '%s'`, `set local "%s" = '%s'`, "select set_config('%s', '%s', false)", "select set_config('%s', '%s', true)"} {
+				sql := fmt.Sprintf(form, name, value)
+				require.Contains(t, []string{"42501", "22023"}, sqlState(t, run(r, sql)), sql)
+				stays(r, "r", sql)
+			}
+			for _, target := range []string{"role r", "database d"} {
+				for _, c := range []*pgx.Conn{r, admin} {
+					sql := fmt.Sprintf(`alter %s set "%s" = '%s'`, target, name, value)
+					_ = run(c, sql) // whether it is taken or not
+					loginStays("r", sql)
+					mustExec(t, admin, "alter "+target+" reset all")
+				}
+			}
+		}
+		for _, c := range []*pgx.Conn{r, admin} {
+			sql := fmt.Sprintf(`alter role r set "%s" from current`, name)
+			_ = run(c, sql)
+			loginStays("r", sql)
+			mustExec(t, admin, "alter role r reset all")
+		}
+	}
+
+	// A role may have such a value as its name.
+	mustExec(t, admin, fmt.Sprintf(`create role "%s" login; grant "%[1]s" to r`, forged))
+	loginStays(forged, "a login")
+	mustExec(t, r, fmt.Sprintf(`set role "%s"; set role from current`, forged))
+	mustExec(t, admin, fmt.Sprintf(`alter role r set role = '%s'`, forged))
+	stored, err := login("r", "postgres", nil)
+	require.NoError(t, err)
+	defer stored.Close(context.Background())
+	given, err := login("r", "postgres", map[string]string{"role": forged})
+	require.NoError(t, err)
+	defer given.Close(context.Background())
+	for _, c := range []*pgx.Conn{r, stored, given} {
+		require.Equal(t, "42501", sqlState(t, run(c, "select * from secret")))
+	}
+}
+
 // pastRights reads the past: rights are the present ones, whatever they were then.
 func pastRights(t *testing.T, dsn string, admin *pgx.Conn) {
 	r := connect(t, as("r", dsn))
