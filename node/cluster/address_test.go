@@ -9,7 +9,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -17,7 +17,7 @@ import (
 // the node counts again, not the one that is gone.
 func TestANodeThatIsBackAtItsAddressCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		client := net.Listen("client")
 		nodes := []*testNode{start(t, net, "a", storage.MemFS()), start(t, net, "b", storage.MemFS())}
 		founded, err := Init(t.Context(), client, "x", []string{"a", "b"}, "")
@@ -30,7 +30,7 @@ func TestANodeThatIsBackAtItsAddressCounts(t *testing.T) {
 		dirs, services := make([]*Directory, 2), make([]*Service, 2)
 		for i, n := range nodes {
 			r := n.wait()
-			n.ep.SetIdentity(raftnet.Identity{ClusterID: r.Identity.ClusterID, Node: r.Identity.Node, Boot: 1})
+			n.ep.SetIdentity(rpc.Identity{ClusterID: r.Identity.ClusterID, Node: r.Identity.Node, Boot: 1})
 			dirs[i], err = OpenDirectory(n.local)
 			require.NoError(t, err)
 			require.NoError(t, dirs[i].Merge(p.Members...))

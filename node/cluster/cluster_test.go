@@ -17,7 +17,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -61,16 +61,16 @@ func (s *mapSender) Send(_ context.Context, ba *kv.BatchRequest) (*kv.BatchRespo
 
 type testNode struct {
 	t     *testing.T
-	net   *raftnet.MemNet
+	net   *rpc.MemNet
 	addr  string
 	fs    *storage.CrashFS
 	log   *storage.LogEngine
 	local *Local
-	ep    *raftnet.MemNode
+	ep    *rpc.MemNode
 	adm   *Admission
 }
 
-func start(t *testing.T, net *raftnet.MemNet, addr string, fs *storage.CrashFS, join ...string) *testNode {
+func start(t *testing.T, net *rpc.MemNet, addr string, fs *storage.CrashFS, join ...string) *testNode {
 	log, err := storage.OpenLog(storage.LogOptions{Dir: "/log", FS: fs, Small: true})
 	require.NoError(t, err)
 	n := &testNode{t: t, net: net, addr: addr, fs: fs, log: log, local: NewLocal(log), ep: net.Listen(addr)}
@@ -94,7 +94,7 @@ func (n *testNode) wait() Result {
 
 func TestFoundingRepeatsRefusesAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		addrs := []string{"a", "b", "c"}
 		var nodes []*testNode
 		for _, a := range addrs {
@@ -161,7 +161,7 @@ func TestFoundingRepeatsRefusesAndRecovers(t *testing.T) {
 
 func TestMissedCommitIsLearntFromTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		a, b := start(t, net, "a", storage.MemFS()), start(t, net, "b", storage.MemFS())
 		// b crashes after it accepted and before the commit reached it.
 		p := &Plan{ClusterID: "x", CreatedAt: 1, Members: []NodeInfo{{ID: 1, Version: 1, Addr: "a"}, {ID: 2, Version: 1, Addr: "b"}}}
@@ -181,7 +181,7 @@ func TestMissedCommitIsLearntFromTheOthers(t *testing.T) {
 
 func TestJoinDirectoryAndBootCounter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		client := net.Listen("client")
 		a := start(t, net, "a", storage.MemFS())
 		founded, err := Init(t.Context(), client, "x", []string{"a"}, "")
@@ -195,7 +195,7 @@ func TestJoinDirectoryAndBootCounter(t *testing.T) {
 		serve := func(n *testNode, r Result) (*Directory, *Service) {
 			boot, err := n.local.NextBoot()
 			require.NoError(t, err)
-			n.ep.SetIdentity(raftnet.Identity{ClusterID: r.Identity.ClusterID, Node: r.Identity.Node, Boot: boot})
+			n.ep.SetIdentity(rpc.Identity{ClusterID: r.Identity.ClusterID, Node: r.Identity.Node, Boot: boot})
 			d, err := OpenDirectory(n.local)
 			require.NoError(t, err)
 			if r.Plan != nil {
@@ -273,7 +273,7 @@ func TestJoinDirectoryAndBootCounter(t *testing.T) {
 // that --join names there is a node of another cluster: neither learns from the other.
 func TestAnnounceToAnotherCluster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		client := net.Listen("client")
 		nodes := []*testNode{start(t, net, "a", storage.MemFS()), start(t, net, "b", storage.MemFS())}
 		other := start(t, net, "other", storage.MemFS())
@@ -290,7 +290,7 @@ func TestAnnounceToAnotherCluster(t *testing.T) {
 			r := n.wait()
 			boot, err := n.local.NextBoot()
 			require.NoError(t, err)
-			n.ep.SetIdentity(raftnet.Identity{ClusterID: r.Identity.ClusterID, Node: r.Identity.Node, Boot: boot})
+			n.ep.SetIdentity(rpc.Identity{ClusterID: r.Identity.ClusterID, Node: r.Identity.Node, Boot: boot})
 			d, err := OpenDirectory(n.local)
 			require.NoError(t, err)
 			if r.Plan != nil {
@@ -421,7 +421,7 @@ func FuzzDecode(f *testing.F) {
 // Nodes that lost their disks, or never started, are no part of a majority.
 func TestOneNodeOfAnAddressCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		n := start(t, net, "a", storage.MemFS())
 		d, err := OpenDirectory(n.local)
 		require.NoError(t, err)
@@ -444,7 +444,7 @@ func TestOneNodeOfAnAddressCounts(t *testing.T) {
 // A node that moved has told the others before it could write its entry. A change of its state keeps the address.
 func TestStateChangeKeepsAnAnnouncedAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		n := start(t, net, "a", storage.MemFS())
 		d, err := OpenDirectory(n.local)
 		require.NoError(t, err)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -99,7 +99,7 @@ func (d *Directory) Get(id keys.NodeID) (NodeInfo, bool) {
 	return n, ok
 }
 
-// Resolve returns a node's address between nodes; raftnet asks for it.
+// Resolve returns a node's address between nodes; package rpc asks for it.
 func (d *Directory) Resolve(id keys.NodeID) (addr string, ok bool) {
 	n, ok := d.Get(id)
 	return n.Addr, ok && n.Addr != ""
@@ -244,7 +244,7 @@ func (d *Directory) SetState(ctx context.Context, s kv.Sender, id keys.NodeID, s
 // others on the way. Who decommissions a node calls it before the node may go: a node that does not
 // know it yet goes on counting the one that left (S1), and gossip takes seconds. Were the only node
 // that knew lost in them, and the others restarted, too few would answer for any of them to serve.
-func (d *Directory) Confirm(ctx context.Context, net raftnet.Network, self, id keys.NodeID) error {
+func (d *Directory) Confirm(ctx context.Context, net rpc.Network, self, id keys.NodeID) error {
 	entry, ok := d.Get(id)
 	if !ok {
 		return fmt.Errorf("cluster: there is no node %d", id)
@@ -273,7 +273,7 @@ func (d *Directory) Confirm(ctx context.Context, net raftnet.Network, self, id k
 }
 
 // tell sends entries to those nodes that have not confirmed them, and notes who does.
-func (d *Directory) tell(ctx context.Context, net raftnet.Network, nodes []keys.NodeID, entries []byte, confirmed map[keys.NodeID]bool) {
+func (d *Directory) tell(ctx context.Context, net rpc.Network, nodes []keys.NodeID, entries []byte, confirmed map[keys.NodeID]bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	var mu sync.Mutex
@@ -283,7 +283,7 @@ func (d *Directory) tell(ctx context.Context, net raftnet.Network, nodes []keys.
 			continue
 		}
 		calls.Go(func() {
-			if _, err := net.Call(ctx, n, raftnet.Control, raftnet.MethodDirectoryUpdate, entries); err == nil {
+			if _, err := net.Call(ctx, n, rpc.Control, rpc.MethodDirectoryUpdate, entries); err == nil {
 				mu.Lock()
 				confirmed[n] = true
 				mu.Unlock()
@@ -296,7 +296,7 @@ func (d *Directory) tell(ctx context.Context, net raftnet.Network, nodes []keys.
 // Service answers joining nodes and spreads the directory.
 type Service struct {
 	dir    *Directory
-	net    raftnet.Network
+	net    rpc.Network
 	id     Identity
 	sender kv.Sender
 	logger *slog.Logger
@@ -311,17 +311,17 @@ type Service struct {
 // without waiting for a range to serve: after a restart with another address the others
 // could not be reached otherwise. join names addresses of a few nodes: where all nodes have
 // moved since they ran last, nobody's directory leads to anybody.
-func StartService(dir *Directory, net raftnet.Network, id Identity, self NodeInfo, sender kv.Sender, logger *slog.Logger, join ...string) *Service {
+func StartService(dir *Directory, net rpc.Network, id Identity, self NodeInfo, sender kv.Sender, logger *slog.Logger, join ...string) *Service {
 	if logger == nil {
 		logger = slog.Default()
 	}
 	s := &Service{dir: dir, net: net, id: id, sender: sender, logger: logger, self: self, join: join}
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
-	net.Handle(raftnet.MethodJoin, s.onJoin)
-	net.Handle(raftnet.MethodDirectoryGet, s.onGet)
-	net.Handle(raftnet.MethodDirectoryUpdate, s.onUpdate)
-	net.Handle(raftnet.MethodDirectoryAnnounce, s.onAnnounce)
+	net.Handle(rpc.MethodJoin, s.onJoin)
+	net.Handle(rpc.MethodDirectoryGet, s.onGet)
+	net.Handle(rpc.MethodDirectoryUpdate, s.onUpdate)
+	net.Handle(rpc.MethodDirectoryAnnounce, s.onAnnounce)
 	s.done.Go(func() { s.keepAddress(ctx) })
 	s.done.Go(func() { s.gossip(ctx) })
 	return s
@@ -370,7 +370,7 @@ func (s *Service) spread(n NodeInfo) {
 	b := encodeInfos([]NodeInfo{n})
 	for _, id := range s.dir.Nodes() {
 		if id != s.id.Node {
-			s.net.Notify(id, raftnet.Control, raftnet.MethodDirectoryUpdate, b)
+			s.net.Notify(id, rpc.Control, rpc.MethodDirectoryUpdate, b)
 		}
 	}
 }
@@ -436,7 +436,7 @@ func (s *Service) exchange(ctx context.Context, id keys.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	q := append([]byte{wireVersion}, digestBytes(s.dir.digest())...)
-	b, err := s.net.Call(ctx, id, raftnet.Control, raftnet.MethodDirectoryGet, q)
+	b, err := s.net.Call(ctx, id, rpc.Control, rpc.MethodDirectoryGet, q)
 	if err != nil {
 		return err
 	}
@@ -447,7 +447,7 @@ func (s *Service) exchange(ctx context.Context, id keys.NodeID) error {
 	if err := s.dir.Merge(infos...); err != nil {
 		return err
 	}
-	_, err = s.net.Call(ctx, id, raftnet.Control, raftnet.MethodDirectoryGet, append(q, encodeInfos(s.dir.All())[1:]...))
+	_, err = s.net.Call(ctx, id, rpc.Control, rpc.MethodDirectoryGet, append(q, encodeInfos(s.dir.All())[1:]...))
 	return err
 }
 
@@ -501,7 +501,7 @@ func (s *Service) announceAt(ctx context.Context) {
 			continue
 		}
 		mine := admission{Identity: s.id, Directory: s.dir.All()}
-		b, err := call(ctx, s.net, addr, raftnet.MethodDirectoryAnnounce, mine.encode())
+		b, err := call(ctx, s.net, addr, rpc.MethodDirectoryAnnounce, mine.encode())
 		if err == nil {
 			err = s.mergeAnnounced(b)
 		}

@@ -13,12 +13,12 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
-// AddrCaller reaches nodes by address, before identities are known; raftnet.Network is one.
+// AddrCaller reaches nodes by address, before identities are known; rpc.Network is one.
 type AddrCaller interface {
-	CallAddr(ctx context.Context, addr string, method raftnet.Method, payload []byte) ([]byte, error)
+	CallAddr(ctx context.Context, addr string, method rpc.Method, payload []byte) ([]byte, error)
 }
 
 const (
@@ -91,7 +91,7 @@ func Init(ctx context.Context, net AddrCaller, clusterID string, addrs []string,
 	if stands != nil {
 		for i, s := range all {
 			if s != nil && s.Identity == nil && s.Plan != nil { // it missed the commit; the others would tell it as well
-				_, _ = call(ctx, net, asked[i], raftnet.MethodInitCommit, []byte(clusterID))
+				_, _ = call(ctx, net, asked[i], rpc.MethodInitCommit, []byte(clusterID))
 			}
 		}
 		return stands, nil
@@ -107,13 +107,13 @@ func Init(ctx context.Context, net AddrCaller, clusterID string, addrs []string,
 	}
 	for i, addr := range addrs {
 		pr := proposal{Plan: *p, Self: p.Members[i].ID}
-		if _, err := call(ctx, net, addr, raftnet.MethodInitPropose, pr.encode()); err != nil {
+		if _, err := call(ctx, net, addr, rpc.MethodInitPropose, pr.encode()); err != nil {
 			return nil, fmt.Errorf("cluster: init: node at %s refuses the plan: %w", addr, err)
 		}
 	}
 	var errs []error
 	for _, addr := range addrs {
-		if _, err := call(ctx, net, addr, raftnet.MethodInitCommit, []byte(clusterID)); err != nil {
+		if _, err := call(ctx, net, addr, rpc.MethodInitCommit, []byte(clusterID)); err != nil {
 			// It will learn of the commit from the others.
 			errs = append(errs, fmt.Errorf("cluster: init: node at %s: %w", addr, err))
 		}
@@ -132,7 +132,7 @@ func askAll(ctx context.Context, net AddrCaller, addrs []string) (all []*status,
 	var wg sync.WaitGroup
 	for i, addr := range addrs {
 		wg.Go(func() {
-			b, err := call(ctx, net, addr, raftnet.MethodInitStatus, nil)
+			b, err := call(ctx, net, addr, rpc.MethodInitStatus, nil)
 			if err != nil {
 				errs[i] = fmt.Errorf("cluster: init: node at %s does not answer: %w", addr, err)
 			} else if all[i], err = decodeStatus(b); err != nil {
@@ -216,7 +216,7 @@ func refuse(format string, args ...any) error {
 	return fmt.Errorf("%w: "+format, append([]any{ErrRefused}, args...)...)
 }
 
-func call(ctx context.Context, net AddrCaller, addr string, m raftnet.Method, payload []byte) ([]byte, error) {
+func call(ctx context.Context, net AddrCaller, addr string, m rpc.Method, payload []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return net.CallAddr(ctx, addr, m, payload)
@@ -225,7 +225,7 @@ func call(ctx context.Context, net AddrCaller, addr string, m raftnet.Method, pa
 // Admission waits until a node without identity gets one: by founding or by joining.
 type Admission struct {
 	Local *Local
-	Net   raftnet.Network
+	Net   rpc.Network
 	// Self describes this node; ID and Version are filled in.
 	Self NodeInfo
 	// Join are addresses of nodes that may belong to a founded cluster.
@@ -250,9 +250,9 @@ type Result struct {
 // init is answered.
 func (a *Admission) Serve() {
 	a.once.Do(func() { a.founded = make(chan struct{}, 1) })
-	a.Net.Handle(raftnet.MethodInitStatus, a.onStatus)
-	a.Net.Handle(raftnet.MethodInitPropose, a.onPropose)
-	a.Net.Handle(raftnet.MethodInitCommit, a.onCommit)
+	a.Net.Handle(rpc.MethodInitStatus, a.onStatus)
+	a.Net.Handle(rpc.MethodInitPropose, a.onPropose)
+	a.Net.Handle(rpc.MethodInitCommit, a.onCommit)
 }
 
 func (a *Admission) onStatus(context.Context, keys.NodeID, []byte) ([]byte, error) {
@@ -334,7 +334,7 @@ func (a *Admission) askMembers(ctx context.Context, p *Plan) {
 		if m.Addr == a.Self.Addr {
 			continue
 		}
-		b, err := call(ctx, a.Net, m.Addr, raftnet.MethodInitStatus, nil)
+		b, err := call(ctx, a.Net, m.Addr, rpc.MethodInitStatus, nil)
 		if err != nil {
 			continue
 		}
@@ -355,7 +355,7 @@ func (a *Admission) tryJoin(ctx context.Context) (Result, error) {
 			continue
 		}
 		var b []byte
-		if b, err = call(ctx, a.Net, addr, raftnet.MethodJoin, a.Self.Encode()); err != nil {
+		if b, err = call(ctx, a.Net, addr, rpc.MethodJoin, a.Self.Encode()); err != nil {
 			continue
 		}
 		adm, e := decodeAdmission(b)

@@ -57,7 +57,7 @@ func (l *Local) Heard(node keys.NodeID, boot, position uint64) {
 	}
 }
 
-// Behind implements raftnet.BootRegistry.
+// Behind implements rpc.BootRegistry.
 func (l *Local) Behind(node keys.NodeID, runs string) bool {
 	l.heardMu.Lock()
 	h := l.heard[node]

@@ -9,7 +9,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -43,7 +43,7 @@ type Local struct {
 	heard   map[keys.NodeID]heard
 }
 
-var _ raftnet.BootRegistry = (*Local)(nil)
+var _ rpc.BootRegistry = (*Local)(nil)
 
 // NewLocal returns the local records in a log engine.
 func NewLocal(log *storage.LogEngine) *Local {
@@ -92,7 +92,7 @@ func (l *Local) NextBoot() (uint64, error) {
 	})
 }
 
-// Runs returns where the runs of this store began, for raftnet.Identity. Call it after NextBoot.
+// Runs returns where the runs of this store began, for rpc.Identity. Call it after NextBoot.
 func (l *Local) Runs() string { return l.runs }
 
 // Promised returns the longest support that any run of this node promised (S3).
@@ -119,7 +119,7 @@ func (l *Local) setClockBound(t hlc.Timestamp) error {
 	})
 }
 
-// Highest implements raftnet.BootRegistry.
+// Highest implements rpc.BootRegistry.
 func (l *Local) Highest(node keys.NodeID) (boot, nonce uint64) {
 	b, ok, err := l.log.GetLocal(nodeKey(bootsPrefix, node))
 	if err != nil || !ok || len(b) != 17 {
@@ -128,13 +128,13 @@ func (l *Local) Highest(node keys.NodeID) (boot, nonce uint64) {
 	return binary.BigEndian.Uint64(b[1:]), binary.BigEndian.Uint64(b[9:])
 }
 
-// Record implements raftnet.BootRegistry.
+// Record implements rpc.BootRegistry.
 func (l *Local) Record(node keys.NodeID, boot, nonce uint64) error {
 	b := binary.BigEndian.AppendUint64([]byte{wireVersion}, boot)
 	return l.log.SetLocal(nodeKey(bootsPrefix, node), binary.BigEndian.AppendUint64(b, nonce))
 }
 
-// Refused implements raftnet.BootRegistry.
+// Refused implements rpc.BootRegistry.
 func (l *Local) Refused(why string) error { return l.log.SetLocal([]byte(refusedKey), []byte(why)) }
 
 // Load reads what this store remembers of its own runs and of others'. It returns storage.ErrRolledBack

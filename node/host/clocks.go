@@ -8,7 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // clocks reads the clocks of all nodes, for snapshots to which nothing is uncertain
@@ -85,7 +85,7 @@ func (c *clocks) round() bool {
 		}
 		asked++
 		go func() {
-			b, err := n.Net.Call(ctx, id, raftnet.Control, raftnet.MethodClock, nil)
+			b, err := n.Net.Call(ctx, id, rpc.Control, rpc.MethodClock, nil)
 			answers <- err == nil && c.take(b, nodes)
 		}()
 	}
@@ -96,7 +96,7 @@ func (c *clocks) round() bool {
 }
 
 // onRead answers with the clock's reading and the nodes that this one knows.
-func (c *clocks) onRead(_ keys.NodeID, _ []byte, reply raftnet.Replier) {
+func (c *clocks) onRead(_ keys.NodeID, _ []byte, reply rpc.Replier) {
 	now := c.node.Clock.Now()
 	b := binary.BigEndian.AppendUint64(make([]byte, 0, clockAnswer), uint64(now.WallNanos))
 	b = binary.BigEndian.AppendUint32(b, uint32(now.Logical))

@@ -13,7 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/txn"
 )
 
@@ -108,9 +108,9 @@ func TestSnapshotIncludesWritesOfASilentNode(t *testing.T) {
 				time.Sleep(time.Nanosecond)
 				write(t, fast, key, "new")
 
-				tx, asked := gateway.DB.NewTxn(txn.Options{}), net.Sent(raftnet.MethodClock)
+				tx, asked := gateway.DB.NewTxn(txn.Options{}), net.Sent(rpc.MethodClock)
 				require.NoError(t, tx.Settle(t.Context(), c.patient))
-				require.Equal(t, asked+1, net.Sent(raftnet.MethodClock), "the third node is asked")
+				require.Equal(t, asked+1, net.Sent(rpc.MethodClock), "the third node is asked")
 				settled := tx.Settled()
 				net.HealAll()
 				require.Equal(t, c.want, readAndCommit(t, tx, key))
@@ -126,7 +126,7 @@ type failingCalls struct {
 	to keys.NodeID
 }
 
-func (f failingCalls) Call(ctx context.Context, to keys.NodeID, class raftnet.Class, m raftnet.Method, b []byte) ([]byte, error) {
+func (f failingCalls) Call(ctx context.Context, to keys.NodeID, class rpc.Class, m rpc.Method, b []byte) ([]byte, error) {
 	if to == f.to {
 		return nil, errors.New("unknown method")
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -94,7 +94,7 @@ func TestDamageAtStartNamesRanges(t *testing.T) {
 				ctx, cancel := context.WithCancel(t.Context())
 				defer cancel()
 				cfg.OnFatal = func(error) { cancel() } // as the server does
-				cfg.Listen = func(func(keys.NodeID) (string, bool), raftnet.BootRegistry) (Network, error) {
+				cfg.Listen = func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (Network, error) {
 					return net.Listen("again"), nil
 				}
 				var err error

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/store"
 	"github.com/atolldb/atoll/node/wire"
 )
@@ -97,13 +97,13 @@ func (n *Node) onFindings(context.Context, keys.NodeID, []byte) ([]byte, error) 
 // Findings asks every live node what is not as it should be with the ranges that it leads. One that
 // does not answer in time, or has not learned to, is missing.
 func (n *Node) Findings(ctx context.Context) map[keys.NodeID][]store.Finding {
-	return askLists(ctx, n, raftnet.MethodFindings, n.Store.Findings(), decodeFindings)
+	return askLists(ctx, n, rpc.MethodFindings, n.Store.Findings(), decodeFindings)
 }
 
 // askLists asks every live node for a list and adds this node's own.
-func askLists[T any](ctx context.Context, n *Node, m raftnet.Method, own []T, decode func([]byte) ([]T, error)) map[keys.NodeID][]T {
+func askLists[T any](ctx context.Context, n *Node, m rpc.Method, own []T, decode func([]byte) ([]T, error)) map[keys.NodeID][]T {
 	out := map[keys.NodeID][]T{n.Identity.Node: own}
-	n.Ask(ctx, raftnet.Control, m, func(id keys.NodeID, answer []byte) {
+	n.Ask(ctx, rpc.Control, m, func(id keys.NodeID, answer []byte) {
 		if all, err := decode(answer); err == nil {
 			out[id] = all
 		}

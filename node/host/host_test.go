@@ -17,7 +17,7 @@ import (
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store"
 	"github.com/atolldb/atoll/node/txn"
@@ -26,9 +26,9 @@ import (
 // testTimeout bounds every wait.
 const testTimeout = 60 * time.Second
 
-func tcp(t testing.TB, addr string) func(func(keys.NodeID) (string, bool), raftnet.BootRegistry) (host.Network, error) {
-	return func(resolve func(keys.NodeID) (string, bool), boots raftnet.BootRegistry) (host.Network, error) {
-		return raftnet.ListenTCP(raftnet.TCPConfig{Listen: addr, Resolve: resolve, Boots: boots})
+func tcp(t testing.TB, addr string) func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (host.Network, error) {
+	return func(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
+		return rpc.ListenTCP(rpc.TCPConfig{Listen: addr, Resolve: resolve, Boots: boots})
 	}
 }
 
@@ -68,7 +68,7 @@ func startClusterOn(t testing.TB, disks []storage.FS) ([]*host.Node, []string) {
 	for i := range n {
 		wg.Go(func() { nodes[i], errs[i] = open(ctx, t, disks[i], dirs[i], addrs[i], fmt.Sprintf("z%d", i), addrs) })
 	}
-	client, err := raftnet.ListenTCP(raftnet.TCPConfig{Listen: "127.0.0.1:0", Resolve: func(keys.NodeID) (string, bool) { return "", false }})
+	client, err := rpc.ListenTCP(rpc.TCPConfig{Listen: "127.0.0.1:0", Resolve: func(keys.NodeID) (string, bool) { return "", false }})
 	require.NoError(t, err)
 	defer client.Close()
 	require.Eventually(t, func() bool {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/store"
 	"github.com/atolldb/atoll/node/wire"
 )
@@ -77,5 +77,5 @@ func (n *Node) onJobs(context.Context, keys.NodeID, []byte) ([]byte, error) {
 // Copies asks every live node for the copies that it is sending. One that does not answer in time, or
 // has not learned to, is missing.
 func (n *Node) Copies(ctx context.Context) map[keys.NodeID][]store.Copy {
-	return askLists(ctx, n, raftnet.MethodJobs, n.Store.Copies(), decodeCopies)
+	return askLists(ctx, n, rpc.MethodJobs, n.Store.Copies(), decodeCopies)
 }

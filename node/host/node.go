@@ -25,15 +25,16 @@ import (
 	"github.com/atolldb/atoll/node/liveness"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/eval"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store"
 	"github.com/atolldb/atoll/node/txn"
 )
 
-// Network is what a node's transport offers beside raftnet.Network.
+// Network is what a node's transport offers beside rpc.Network.
 type Network interface {
-	raftnet.Network
-	SetIdentity(raftnet.Identity)
+	rpc.Network
+	SetIdentity(rpc.Identity)
 }
 
 // Config is what a node is made of, without sockets for clients.
@@ -44,7 +45,7 @@ type Config struct {
 	CacheBytes int64
 	// Listen makes the transport once the store's local records can be read; a node
 	// resolves addresses in its directory and remembers boot counters there.
-	Listen func(resolve func(keys.NodeID) (string, bool), boots raftnet.BootRegistry) (Network, error)
+	Listen func(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (Network, error)
 	// Version is the binary's, for people.
 	Version string
 	// Self describes the node: addresses and locality. ID and Version are filled in.
@@ -164,7 +165,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	clocks := &clocks{node: n, plantSilent: cfg.PlantSilentClocks}
-	n.Net.HandleInline(raftnet.MethodClock, clocks.onRead)
+	n.Net.HandleInline(rpc.MethodClock, clocks.onRead)
 	tc := txn.Config{Sender: n.Sender, Clock: n.Clock, ReadClocks: clocks.read, Registerer: cfg.Registerer, Logger: cfg.Log}
 	if cfg.TuneTxn != nil {
 		cfg.TuneTxn(&tc)
@@ -235,7 +236,7 @@ func (n *Node) identify(ctx context.Context, cfg Config, local *cluster.Local) (
 	if err := n.refuseLost(); err != nil {
 		return nil, err
 	}
-	n.Net.SetIdentity(raftnet.Identity{ClusterID: n.Identity.ClusterID, Node: n.Identity.Node, Boot: n.Boot, Runs: local.Runs()})
+	n.Net.SetIdentity(rpc.Identity{ClusterID: n.Identity.ClusterID, Node: n.Identity.Node, Boot: n.Boot, Runs: local.Runs()})
 	return res.Plan, nil
 }
 
@@ -318,11 +319,11 @@ func (n *Node) replicate(cfg Config, local *cluster.Local, plan *cluster.Plan) e
 		return err
 	}
 	n.Agent.OnLapse(n.Sender.NodeDown)
-	n.Net.Handle(raftnet.MethodNodeStatus, n.onStatus)
-	n.Net.Handle(raftnet.MethodFindings, n.onFindings)
-	n.Net.Handle(raftnet.MethodJobs, n.onJobs)
+	n.Net.Handle(rpc.MethodNodeStatus, n.onStatus)
+	n.Net.Handle(rpc.MethodFindings, n.onFindings)
+	n.Net.Handle(rpc.MethodJobs, n.onJobs)
 	n.handleRecovery()
-	n.Net.Handle(raftnet.MethodKVBatch, func(ctx context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
+	n.Net.Handle(rpc.MethodKVBatch, func(ctx context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
 		return dist.Serve(ctx, n.Store, payload), nil
 	})
 	return nil
@@ -331,8 +332,8 @@ func (n *Node) replicate(cfg Config, local *cluster.Local, plan *cluster.Plan) e
 // callKV carries an encoded batch to another node. REQUIRES: S12. The handler there answers with bytes only: an error
 // of its own could look like one of the transport's.
 func (n *Node) callKV(ctx context.Context, node keys.NodeID, payload []byte) ([]byte, error) {
-	reply, err := n.Net.Call(ctx, node, raftnet.Data, raftnet.MethodKVBatch, payload)
-	if raftnet.NotSent(err) {
+	reply, err := n.Net.Call(ctx, node, rpc.Data, rpc.MethodKVBatch, payload)
+	if rpc.NotSent(err) {
 		return nil, &dist.NotSentError{Err: err}
 	}
 	return reply, err

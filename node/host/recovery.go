@@ -9,8 +9,8 @@ import (
 	"github.com/atolldb/atoll/node/cluster"
 	"github.com/atolldb/atoll/node/events"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/recovery"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/store"
 )
 
@@ -37,9 +37,9 @@ func (l recoveryLock) unlock() { <-l }
 const stepLimit = 30 * time.Second
 
 func (n *Node) handleRecovery() {
-	n.Net.Handle(raftnet.MethodRecoveryInventory, n.onInventory)
-	n.Net.Handle(raftnet.MethodRecoveryStage, n.onStage)
-	n.Net.Handle(raftnet.MethodRecoveryStep, n.onStep)
+	n.Net.Handle(rpc.MethodRecoveryInventory, n.onInventory)
+	n.Net.Handle(rpc.MethodRecoveryStage, n.onStage)
+	n.Net.Handle(rpc.MethodRecoveryStep, n.onStep)
 }
 
 // Inventory describes this node and its replicas. It needs no quorum.
@@ -218,7 +218,7 @@ func (n *Node) recoveredAt(ctx context.Context, p *recovery.Plan) (map[keys.Rang
 	}
 	done := map[keys.RangeID]bool{}
 	for node := range sources {
-		b, err := n.Net.Call(ctx, node, raftnet.Control, raftnet.MethodRecoveryInventory, nil)
+		b, err := n.Net.Call(ctx, node, rpc.Control, rpc.MethodRecoveryInventory, nil)
 		if err != nil {
 			return nil, fmt.Errorf("host: asking node %d what it has recovered: %w", node, err)
 		}

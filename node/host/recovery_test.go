@@ -17,8 +17,8 @@ import (
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/recovery"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store"
 )
@@ -26,8 +26,8 @@ import (
 // virtual is a cluster on virtual time, an in-memory network and disks that lose what was not synced.
 type virtual struct {
 	t      *testing.T
-	net    *raftnet.MemNet
-	client *raftnet.MemNode
+	net    *rpc.MemNet
+	client *rpc.MemNode
 	nodes  []*machine
 	voters int
 	silent map[string]error // who did not answer ask
@@ -47,7 +47,7 @@ func newVirtual(t *testing.T, zones ...string) *virtual {
 }
 
 func newVirtualOf(t *testing.T, voters int, zones ...string) *virtual {
-	v := &virtual{t: t, net: raftnet.NewMemNet(1), voters: voters}
+	v := &virtual{t: t, net: rpc.NewMemNet(1), voters: voters}
 	v.net.SetDelay(100*time.Microsecond, 500*time.Microsecond)
 	var addrs []string
 	done := make(chan error, len(zones))
@@ -112,7 +112,7 @@ func (m *machine) start() error {
 	n, err := host.Open(ctx, host.Config{
 		Dir: "/store", FS: m.fs, Small: true, Join: join, Self: cluster.NodeInfo{Addr: m.addr, Region: "r", Zone: m.zone},
 		Clock: hlc.NewClock(time.Now, 250*time.Millisecond), Log: testLog(),
-		Listen: func(func(keys.NodeID) (string, bool), raftnet.BootRegistry) (host.Network, error) {
+		Listen: func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (host.Network, error) {
 			return m.v.net.Listen(m.addr), nil
 		},
 		Tune:    func(c *store.Config) { c.KeepReplicas, c.DeadAfter, c.Voters = true, 5*time.Second, m.v.voters },
@@ -143,7 +143,7 @@ func (v *virtual) close() {
 
 // Inventory, Stage and Step are an operator's calls.
 func (v *virtual) Inventory(ctx context.Context, addr string) (*recovery.Inventory, error) {
-	b, err := v.client.CallAddr(ctx, addr, raftnet.MethodRecoveryInventory, nil)
+	b, err := v.client.CallAddr(ctx, addr, rpc.MethodRecoveryInventory, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +153,7 @@ func (v *virtual) Inventory(ctx context.Context, addr string) (*recovery.Invento
 func (v *virtual) Stage(ctx context.Context, addr string, p *recovery.Plan) error {
 	b, err := p.Encode()
 	if err == nil {
-		_, err = v.client.CallAddr(ctx, addr, raftnet.MethodRecoveryStage, b)
+		_, err = v.client.CallAddr(ctx, addr, rpc.MethodRecoveryStage, b)
 	}
 	return err
 }
@@ -161,7 +161,7 @@ func (v *virtual) Stage(ctx context.Context, addr string, p *recovery.Plan) erro
 func (v *virtual) Step(ctx context.Context, addr string, s *recovery.Step) error {
 	b, err := s.Encode()
 	if err == nil {
-		_, err = v.client.CallAddr(ctx, addr, raftnet.MethodRecoveryStep, b)
+		_, err = v.client.CallAddr(ctx, addr, rpc.MethodRecoveryStep, b)
 	}
 	return err
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -34,8 +34,8 @@ func (m *member) start() error {
 	onFatal := func(err error) { m.fatal <- err }
 	n, err := host.Open(ctx, host.Config{
 		Dir: m.dir, FS: m.fs, Join: m.join, Small: true,
-		Listen: func(resolve func(keys.NodeID) (string, bool), boots raftnet.BootRegistry) (host.Network, error) {
-			return raftnet.ListenTCP(raftnet.TCPConfig{Listen: m.addr, Resolve: resolve, Boots: boots, OnStale: onFatal})
+		Listen: func(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
+			return rpc.ListenTCP(rpc.TCPConfig{Listen: m.addr, Resolve: resolve, Boots: boots, OnStale: onFatal})
 		},
 		Self:  cluster.NodeInfo{Addr: m.addr, Region: "r", Zone: m.addr},
 		Clock: hlc.NewClock(time.Now, 250*time.Millisecond), Time: hlc.SystemTime(), OnFatal: onFatal,

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/wire"
 )
 
@@ -100,7 +100,7 @@ const statusWait = time.Second
 // missing.
 func (n *Node) Statuses(ctx context.Context) map[keys.NodeID]Status {
 	out := map[keys.NodeID]Status{n.Identity.Node: n.status()}
-	n.Ask(ctx, raftnet.Control, raftnet.MethodNodeStatus, func(id keys.NodeID, answer []byte) {
+	n.Ask(ctx, rpc.Control, rpc.MethodNodeStatus, func(id keys.NodeID, answer []byte) {
 		if s, err := decodeStatus(answer); err == nil {
 			out[id] = s
 		}
@@ -110,7 +110,7 @@ func (n *Node) Statuses(ctx context.Context) map[keys.NodeID]Status {
 
 // Ask sends an empty request to every other live node and calls f with each answer, one at a time.
 // Nodes that do not answer in time are left out.
-func (n *Node) Ask(ctx context.Context, class raftnet.Class, m raftnet.Method, f func(keys.NodeID, []byte)) {
+func (n *Node) Ask(ctx context.Context, class rpc.Class, m rpc.Method, f func(keys.NodeID, []byte)) {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	var mu sync.Mutex

@@ -13,7 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/txn"
 )
@@ -34,8 +34,8 @@ func (s skewedTime) Read() hlc.Reading {
 
 // startVirtual founds a cluster inside a synctest bubble, with one node for each clock offset.
 // Messages take no time, and leases stay where they are.
-func startVirtual(t *testing.T, tune func(*Config), offsets ...time.Duration) ([]*Node, *raftnet.MemNet) {
-	net := raftnet.NewMemNet(1)
+func startVirtual(t *testing.T, tune func(*Config), offsets ...time.Duration) ([]*Node, *rpc.MemNet) {
+	net := rpc.NewMemNet(1)
 	nodes, errs := make([]*Node, len(offsets)), make([]error, len(offsets))
 	var addrs []string
 	for i := range offsets {
@@ -49,7 +49,7 @@ func startVirtual(t *testing.T, tune func(*Config), offsets ...time.Duration) ([
 			Self:    cluster.NodeInfo{Addr: addrs[i], Zone: addrs[i]},
 			Clock:   hlc.NewClock(func() time.Time { return time.Now().Add(ahead) }, maxOffset),
 			Time:    skewedTime{hlc.GoTime(), ahead},
-			Listen:  func(func(keys.NodeID) (string, bool), raftnet.BootRegistry) (Network, error) { return endpoint, nil },
+			Listen:  func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (Network, error) { return endpoint, nil },
 			OnFatal: func(err error) { t.Errorf("%s: %v", addrs[i], err) },
 		}
 		tune(&cfg)

@@ -11,6 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // Agent runs one node's side of all node pairs. It implements raftnet.Support.
@@ -83,8 +84,8 @@ func Start(cfg Config) (*Agent, error) {
 	a.ctx, a.cancel = context.WithCancel(context.Background())
 	a.alarm, a.refresh = hlc.NewAlarm(a.time), make(chan struct{}, 1)
 	a.refreshPeers()
-	cfg.Network.HandleInline(raftnet.MethodHeartbeat, a.onHeartbeat)
-	cfg.Network.HandleInline(raftnet.MethodHeartbeatAck, a.onAck)
+	cfg.Network.HandleInline(rpc.MethodHeartbeat, a.onHeartbeat)
+	cfg.Network.HandleInline(rpc.MethodHeartbeatAck, a.onAck)
 	a.wg.Add(2)
 	go a.run()
 	go a.keepPeers()
@@ -410,7 +411,7 @@ func (a *Agent) sendBeat(p *peer, want bool, unsupported []keys.NodeID) {
 	p.mu.Unlock()
 	m.draining = a.takesNone() // REQUIRES: after the number was taken; see Tell
 	a.metrics.beats.Inc()
-	a.cfg.Network.Notify(p.id, raftnet.Control, raftnet.MethodHeartbeat, m.encode(make([]byte, 0, 96)))
+	a.cfg.Network.Notify(p.id, rpc.Control, rpc.MethodHeartbeat, m.encode(make([]byte, 0, 96)))
 }
 
 // unsupported lists the neighbours that this node does not support.
@@ -431,7 +432,7 @@ func (a *Agent) unsupported() []keys.NodeID {
 }
 
 // onHeartbeat is the promise: runs on the goroutine that reads the stream.
-func (a *Agent) onHeartbeat(from keys.NodeID, payload []byte, _ raftnet.Replier) {
+func (a *Agent) onHeartbeat(from keys.NodeID, payload []byte, _ rpc.Replier) {
 	m, err := decodeMessage(payload)
 	if err != nil || from == a.cfg.Self || from <= 0 || a.ctx.Err() != nil {
 		return
@@ -463,7 +464,7 @@ func (a *Agent) onHeartbeat(from keys.NodeID, payload []byte, _ raftnet.Replier)
 	ack.unsupported = unsupported
 	ack.reading = a.cfg.Clock.Now()
 	ack.wall = a.time.Read().Wall
-	a.cfg.Network.Notify(from, raftnet.Control, raftnet.MethodHeartbeatAck, ack.encode(make([]byte, 0, 96)))
+	a.cfg.Network.Notify(from, rpc.Control, rpc.MethodHeartbeatAck, ack.encode(make([]byte, 0, 96)))
 	// A heartbeat that would follow soon goes with the answer: one write here, and one wake-up there.
 	if want, due := a.due(p, now, a.cfg.Heartbeat/2); due {
 		a.sendBeat(p, want, unsupported)
@@ -508,7 +509,7 @@ func (a *Agent) forwardClock(from keys.NodeID, reading hlc.Timestamp) {
 }
 
 // onAck counts the support.
-func (a *Agent) onAck(from keys.NodeID, payload []byte, _ raftnet.Replier) {
+func (a *Agent) onAck(from keys.NodeID, payload []byte, _ rpc.Replier) {
 	m, err := decodeMessage(payload)
 	if err != nil || from == a.cfg.Self || m.toBoot != a.cfg.Boot || a.ctx.Err() != nil {
 		return

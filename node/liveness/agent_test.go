@@ -11,7 +11,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // fakeTime is a TimeSource whose clocks can be moved apart.
@@ -44,7 +44,7 @@ type testNode struct {
 	fatal    chan error
 }
 
-func startNodes(t *testing.T, net *raftnet.MemNet, n int, opts ...func(keys.NodeID, *Config)) []*testNode {
+func startNodes(t *testing.T, net *rpc.MemNet, n int, opts ...func(keys.NodeID, *Config)) []*testNode {
 	var ids []keys.NodeID
 	for i := range n {
 		ids = append(ids, keys.NodeID(i+1))
@@ -56,7 +56,7 @@ func startNodes(t *testing.T, net *raftnet.MemNet, n int, opts ...func(keys.Node
 	return out
 }
 
-func startNode(t *testing.T, net *raftnet.MemNet, id keys.NodeID, ids []keys.NodeID, boot uint64, promised time.Duration, opts ...func(keys.NodeID, *Config)) *testNode {
+func startNode(t *testing.T, net *rpc.MemNet, id keys.NodeID, ids []keys.NodeID, boot uint64, promised time.Duration, opts ...func(keys.NodeID, *Config)) *testNode {
 	tn := &testNode{time: &fakeTime{base: hlc.GoTime()}, fatal: make(chan error, 1), promised: promised}
 	cfg := Config{Network: net.Node(id), Self: id, Boot: boot, Time: tn.time, Neighbours: func() []keys.NodeID { return ids }, Promised: promised,
 		Clock:          hlc.NewClock(func() time.Time { return time.Unix(0, tn.time.Read().Wall) }, 250*time.Millisecond),
@@ -72,7 +72,7 @@ func startNode(t *testing.T, net *raftnet.MemNet, id keys.NodeID, ids []keys.Nod
 	return tn
 }
 
-func closeAll(net *raftnet.MemNet, ns []*testNode) {
+func closeAll(net *rpc.MemNet, ns []*testNode) {
 	net.Close()
 	for _, n := range ns {
 		if n != nil {
@@ -84,7 +84,7 @@ func closeAll(net *raftnet.MemNet, ns []*testNode) {
 
 func TestSupportLapseAndEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		net.SetDelay(time.Millisecond, 2*time.Millisecond)
 		ns := startNodes(t, net, 3)
 		time.Sleep(300 * time.Millisecond)
@@ -137,7 +137,7 @@ func TestSupportLapseAndEpoch(t *testing.T) {
 // Who looks up the nodes may have to wait, for instance for the garbage collector.
 func TestSlowLookupDelaysNoHeartbeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(1)
+		net := rpc.NewMemNet(1)
 		var slow atomic.Bool
 		ns := startNodes(t, net, 3, func(_ keys.NodeID, c *Config) {
 			c.Nodes = func() []keys.NodeID {
@@ -162,7 +162,7 @@ func TestSlowLookupDelaysNoHeartbeat(t *testing.T) {
 
 // The failure of a node brings both together: its support lapses, and ranges move to new neighbours.
 func TestNeighboursChangeWhileSupportLapses(t *testing.T) {
-	net := raftnet.NewMemNet(1)
+	net := rpc.NewMemNet(1)
 	var far atomic.Bool
 	n := startNodes(t, net, 3, func(id keys.NodeID, c *Config) {
 		all := c.Neighbours()
@@ -203,7 +203,7 @@ func TestNeighboursChangeWhileSupportLapses(t *testing.T) {
 
 func TestRestartRaisesEpochAndForbidsVotes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(2)
+		net := rpc.NewMemNet(2)
 		ns := startNodes(t, net, 3)
 		time.Sleep(300 * time.Millisecond)
 		require.True(t, ns[2].VotesAllowed(), "a node that never promised anything need not wait")
@@ -235,7 +235,7 @@ func TestClocksThatDisagreeDropSupport(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				net := raftnet.NewMemNet(3)
+				net := rpc.NewMemNet(3)
 				ns := startNodes(t, net, 3)
 				time.Sleep(300 * time.Millisecond)
 				_, ok := ns[1].SupportedBy(2)
@@ -257,7 +257,7 @@ func TestClocksThatDisagreeDropSupport(t *testing.T) {
 
 func TestClockOffsetStopsTheBadNodeOnly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(4)
+		net := rpc.NewMemNet(4)
 		net.SetDelay(time.Millisecond, 3*time.Millisecond)
 		ns := startNodes(t, net, 3)
 		time.Sleep(200 * time.Millisecond)
@@ -282,7 +282,7 @@ func TestClockOffsetStopsTheBadNodeOnly(t *testing.T) {
 // Slow links make no clock samples, and a node without any is not ready.
 func TestSlowSamplesDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(5)
+		net := rpc.NewMemNet(5)
 		net.SetDelay(40*time.Millisecond, 40*time.Millisecond)
 		ns := startNodes(t, net, 3)
 		time.Sleep(time.Second)
@@ -298,7 +298,7 @@ func TestSlowSamplesDoNotCount(t *testing.T) {
 // 5% loss on every message causes no lapse.
 func TestLossCausesNoLapse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(6)
+		net := rpc.NewMemNet(6)
 		net.SetDelay(time.Millisecond, 10*time.Millisecond)
 		ns := startNodes(t, net, 3)
 		time.Sleep(time.Second)
@@ -328,7 +328,7 @@ func TestLossCausesNoLapse(t *testing.T) {
 
 func TestStalledDiskAndMarkDead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(7)
+		net := rpc.NewMemNet(7)
 		var stall atomic.Int64
 		ns := startNodes(t, net, 3, func(id keys.NodeID, c *Config) {
 			if id == 1 {
@@ -371,7 +371,7 @@ func TestStalledDiskAndMarkDead(t *testing.T) {
 // Nodes that share no range exchange slow heartbeats and no promises.
 func TestFarNodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(8)
+		net := rpc.NewMemNet(8)
 		ns := startNodes(t, net, 3, func(id keys.NodeID, c *Config) {
 			c.Nodes = c.Neighbours
 			c.Neighbours = func() []keys.NodeID {
@@ -387,9 +387,9 @@ func TestFarNodes(t *testing.T) {
 		require.True(t, ns[1].Live(3))
 		_, ok = ns[1].SupportedBy(2)
 		require.True(t, ok)
-		n := net.Sent(raftnet.MethodHeartbeat)
+		n := net.Sent(rpc.MethodHeartbeat)
 		time.Sleep(10 * time.Second)
-		require.InDelta(t, 2*100+4*10, net.Sent(raftnet.MethodHeartbeat)-n, 20)
+		require.InDelta(t, 2*100+4*10, net.Sent(rpc.MethodHeartbeat)-n, 20)
 		closeAll(net, ns)
 	})
 }
@@ -398,7 +398,7 @@ func TestFarNodes(t *testing.T) {
 // less live than before.
 func TestFarNodeThatComesNearStaysLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(8)
+		net := rpc.NewMemNet(8)
 		var near atomic.Bool
 		ns := startNodes(t, net, 3, func(id keys.NodeID, c *Config) {
 			all := c.Neighbours
@@ -432,7 +432,7 @@ func TestFarNodeThatComesNearStaysLive(t *testing.T) {
 // which needs nodes that are ready: it does not count for the majority that agrees on the time.
 func TestNodesThatAreGoneDoNotCount(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(9)
+		net := rpc.NewMemNet(9)
 		all := []keys.NodeID{1, 2, 3, 4, 5}
 		var counted atomic.Pointer[[]keys.NodeID]
 		counted.Store(&all)
@@ -484,7 +484,7 @@ func FuzzMessage(f *testing.F) {
 // A node that drains knows when the others know it; one that does not answer is not waited for.
 func TestTellDraining(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(9)
+		net := rpc.NewMemNet(9)
 		net.SetDelay(20*time.Millisecond, 20*time.Millisecond)
 		var drains atomic.Bool
 		ns := startNodes(t, net, 3, func(id keys.NodeID, c *Config) {

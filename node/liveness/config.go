@@ -11,12 +11,12 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // Config configures an Agent.
 type Config struct {
-	Network raftnet.Network
+	Network rpc.Network
 	Clock   *hlc.Clock
 	Time    hlc.TimeSource // default hlc.GoTime(); a real node passes hlc.SystemTime()
 	// Self and Boot are the node's identity; the boot counter is synced already (S18).

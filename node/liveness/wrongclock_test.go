@@ -8,14 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // A node whose clock steps ahead serves nothing from then on, though its process may take a while to end; and the
 // others promise nothing for what that clock says: their next leaseholders would start above it (S4).
 func TestNobodySupportsAClockThatStepsAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(10)
+		net := rpc.NewMemNet(10)
 		net.SetDelay(time.Millisecond, 3*time.Millisecond)
 		ns := startNodes(t, net, 3)
 		time.Sleep(300 * time.Millisecond)
@@ -48,7 +48,7 @@ func TestNobodySupportsAClockThatStepsAhead(t *testing.T) {
 // Timestamps don't run back with the clock: a node whose clock was wrong for a moment can't go on with them.
 func TestTimestampsThatStayAheadEndTheNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(11)
+		net := rpc.NewMemNet(11)
 		ns := startNodes(t, net, 3)
 		time.Sleep(300 * time.Millisecond)
 		ns[3].time.add(0, time.Hour)
@@ -65,7 +65,7 @@ func TestTimestampsThatStayAheadEndTheNode(t *testing.T) {
 // Clocks that are set back together agree. Each node goes on from its last timestamp.
 func TestClocksThatAreSetBackTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		net := raftnet.NewMemNet(12)
+		net := rpc.NewMemNet(12)
 		ns := startNodes(t, net, 3)
 		time.Sleep(325 * time.Millisecond) // between two ticks, so that no node sees the others' clocks of before beside its own of after
 		for _, n := range ns[1:] {
@@ -88,7 +88,7 @@ func TestClocksThatAreSetBackTogether(t *testing.T) {
 func TestANodeWhoseOwnClockSteppedSupportsTheOther(t *testing.T) {
 	for at := range 100 { // milliseconds: one heartbeat interval
 		synctest.Test(t, func(t *testing.T) {
-			net := raftnet.NewMemNet(13)
+			net := rpc.NewMemNet(13)
 			net.SetDelay(10*time.Millisecond, 10*time.Millisecond)
 			ns, ids := make([]*testNode, 4), []keys.NodeID{1, 2, 3}
 			for _, id := range ids {

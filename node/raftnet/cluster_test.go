@@ -19,16 +19,17 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/liveness"
 	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // cluster is nodes with many ranges each, in memory, within a synctest bubble.
 type cluster struct {
 	t       *testing.T
-	net     *raftnet.MemNet
+	net     *rpc.MemNet
 	planted raftnet.Planted
 	support time.Duration
 	router  func(*raftnet.RouterConfig)
-	network func(keys.NodeID) raftnet.Network
+	network func(keys.NodeID) rpc.Network
 	nodes   []*node
 	ranges  int
 	witness keys.NodeID // of every range; 0: none
@@ -45,7 +46,7 @@ type node struct {
 	disks    map[keys.RangeID]*disk // survive a restart
 	up       bool
 
-	net    raftnet.Network
+	net    rpc.Network
 	clock  *hlc.Clock
 	agent  *liveness.Agent
 	router *raftnet.Router
@@ -121,8 +122,8 @@ func (f *countFSM) applied() []string {
 }
 
 func newCluster(t *testing.T, seed uint64, nodes, ranges int, opts ...func(*cluster)) *cluster {
-	c := &cluster{t: t, net: raftnet.NewMemNet(seed), ranges: ranges, support: 500 * time.Millisecond}
-	c.network = func(id keys.NodeID) raftnet.Network { return c.net.Node(id) }
+	c := &cluster{t: t, net: rpc.NewMemNet(seed), ranges: ranges, support: 500 * time.Millisecond}
+	c.network = func(id keys.NodeID) rpc.Network { return c.net.Node(id) }
 	c.net.SetDelay(300*time.Microsecond, 700*time.Microsecond)
 	for _, o := range opts {
 		o(c)

@@ -1,7 +1,6 @@
 package raftnet
 
 import (
-	"bufio"
 	"bytes"
 	"slices"
 	"testing"
@@ -11,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 func TestServerID(t *testing.T) {
@@ -42,7 +42,7 @@ func TestFullAppendEntriesFitAMessage(t *testing.T) {
 	r := sampleAppend()
 	l := &raft.Log{Index: 1 << 60, Term: 1 << 60, Type: raft.LogCommand, Data: make([]byte, most), AppendedAt: time.Unix(1<<32, 0)}
 	r.Entries = slices.Repeat([]*raft.Log{l}, RaftConfig("n1/1").MaxAppendEntries)
-	require.LessOrEqual(t, r.size(), MaxPayload)
+	require.LessOrEqual(t, r.size(), rpc.MaxPayload)
 }
 
 func TestRaftCodecRoundTrip(t *testing.T) {
@@ -74,49 +74,9 @@ func TestRaftCodecRoundTrip(t *testing.T) {
 	var tn2 timeoutNowRequest
 	require.NoError(t, tn2.decode(tn.encode(nil)))
 	require.Equal(t, tn, tn2)
-	h := hello{minProto: 1, maxProto: 2, id: Identity{"c", 3, 4, "runs"}, nonce: 5, class: Bulk, target: 6, anonymous: true, reject: 7, message: "m", seenBoot: 8}
-	h2, err := decodeHello(appendHello(nil, &h))
-	require.NoError(t, err)
-	require.Equal(t, h, h2)
 	// A field of a later version is skipped.
 	require.NoError(t, vr2.decode(append(vr.encode(nil), 0xa2, 0x06, 1, 'x')))
 	require.Equal(t, vr, vr2)
-}
-
-func TestFrameChecksum(t *testing.T) {
-	b := appendFrame(nil, &frame{kind: kindRequest, method: MethodKVBatch, id: 5, aux: 6, payload: []byte("payload")})
-	var f frame
-	require.NoError(t, readFrame(bufio.NewReader(bytes.NewReader(b)), &f))
-	require.Equal(t, frame{kind: kindRequest, method: MethodKVBatch, id: 5, aux: 6, payload: []byte("payload")}, f)
-	for i := range b {
-		c := bytes.Clone(b)
-		c[i] ^= 0x10
-		require.Error(t, readFrame(bufio.NewReader(bytes.NewReader(c)), &f), "byte %d", i)
-	}
-}
-
-func FuzzReadFrame(f *testing.F) {
-	f.Add(appendFrame(nil, &frame{kind: kindRequest, method: MethodKVBatch, id: 5, payload: []byte("payload")}))
-	f.Add([]byte{0xff, 0xff, 0xff, 0x03, 0, 0, 0, 0, 1})
-	f.Fuzz(func(t *testing.T, b []byte) {
-		var fr frame
-		if readFrame(bufio.NewReader(bytes.NewReader(b)), &fr) == nil {
-			out := appendFrame(nil, &fr)
-			if !bytes.HasPrefix(b, out) {
-				t.Fatalf("%x decodes to %+v, which encodes to %x", b, fr, out)
-			}
-		}
-	})
-}
-
-func FuzzHello(f *testing.F) {
-	var b bytes.Buffer
-	_ = writeHello(&b, &hello{minProto: 1, maxProto: 1, id: Identity{"c", 3, 4, ""}, nonce: 5})
-	f.Add(b.Bytes())
-	f.Fuzz(func(t *testing.T, b []byte) {
-		_, _ = readHello(bytes.NewReader(b))
-		_, _ = decodeHello(b)
-	})
 }
 
 // FuzzRaftMessages: no decoder panics, and what decodes survives another round trip.

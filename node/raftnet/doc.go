@@ -1,15 +1,8 @@
-// Package raftnet moves messages between nodes and carries every range's raft group
-// over them.
+// Package raftnet carries every range's raft group over the network of package rpc.
 //
-// It has two layers:
-//
-//   - Network: calls and notifications between nodes, in three classes (Control, Data,
-//     Bulk) so that a large snapshot never delays a heartbeat. ListenTCP is the real
-//     one, MemNet the one for simulation on virtual time (testing/synctest).
-//   - Router, RangeTransport and Takeover: hashicorp/raft's transport for many ranges
-//     over one Network, with the guards that turn node-pair support (package liveness)
-//     into leader leases. The rules are SAFETY S2 to S5 in docs/safety.md;
-//     transport.go states the argument.
+// Router, RangeTransport and Takeover are hashicorp/raft's transport for many ranges. They add the
+// guards that turn support between nodes (package liveness) into leader leases. The rules are
+// SAFETY S2 to S5 in docs/safety.md; transport.go states the argument.
 //
 // # Rules
 //
@@ -48,6 +41,5 @@
 //  16. Recovery. Recovery without a quorum breaks all promises: a generation in each message keeps old replicas out.
 //  17. Blocking. Blocking calls to a peer end with the leadership, the peer's removal or the shutdown.
 //
-// Addresses: nodes are named by keys.NodeID; an injected Resolve turns an ID into
-// host:port (SAFETY S29). Raft server IDs are "n<node>/<replica>", see ServerID.
+// Raft server IDs are "n<node>/<replica>", never network addresses (SAFETY S29). See ServerID.
 package raftnet

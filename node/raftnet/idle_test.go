@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 func cpuTime(t *testing.T) time.Duration {
@@ -29,15 +29,15 @@ func TestIdleCost(t *testing.T) {
 		ranges, length = 20, 0 // without the figure: leases over real TCP only
 	}
 	addrs := map[keys.NodeID]string{}
-	nets := map[keys.NodeID]*raftnet.TCP{}
+	nets := map[keys.NodeID]*rpc.TCP{}
 	for id := keys.NodeID(1); id <= 3; id++ {
-		n, err := raftnet.ListenTCP(raftnet.TCPConfig{Listen: "127.0.0.1:0", Identity: raftnet.Identity{ClusterID: "c", Node: id, Boot: 1},
+		n, err := rpc.ListenTCP(rpc.TCPConfig{Listen: "127.0.0.1:0", Identity: rpc.Identity{ClusterID: "c", Node: id, Boot: 1},
 			Resolve: func(id keys.NodeID) (string, bool) { return addrs[id], true }})
 		require.NoError(t, err)
 		nets[id], addrs[id] = n, n.Addr().String()
 	}
 	c := newCluster(t, 1, 3, ranges, func(c *cluster) {
-		c.network = func(id keys.NodeID) raftnet.Network { return nets[id] }
+		c.network = func(id keys.NodeID) rpc.Network { return nets[id] }
 		c.support = 2 * time.Second // a busy machine must not disturb the figure
 	})
 	t.Logf("%d ranges have leases after %v", ranges, c.leased(30*time.Second, 0))
@@ -64,7 +64,7 @@ func TestIdleRangesShareMessages(t *testing.T) {
 		h := c.node(c.holder(1))
 		require.NoError(t, h.reps[1].r.Apply([]byte("x"), time.Second).Error())
 		time.Sleep(time.Minute) // the last message that says something has been sent
-		before := c.net.Sent(raftnet.MethodRaftHeartbeat) + c.net.Sent(raftnet.MethodRaftNudge)
+		before := c.net.Sent(rpc.MethodRaftHeartbeat) + c.net.Sent(rpc.MethodRaftNudge)
 		terms := map[keys.RangeID]uint64{}
 		for id, rep := range h.reps {
 			terms[id] = rep.r.CurrentTerm()
@@ -80,7 +80,7 @@ func TestIdleRangesShareMessages(t *testing.T) {
 				}
 			}
 		}
-		sent := c.net.Sent(raftnet.MethodRaftHeartbeat) + c.net.Sent(raftnet.MethodRaftNudge) - before
+		sent := c.net.Sent(rpc.MethodRaftHeartbeat) + c.net.Sent(rpc.MethodRaftNudge) - before
 		require.Positive(t, sent, "followers never hear of their leaders")
 		require.LessOrEqual(t, sent, int64(6*5*60/6+6), "each of six directed pairs, no more than one message in six seconds")
 		for id, rep := range h.reps {

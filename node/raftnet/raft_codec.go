@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"errors"
 	"fmt"
 	"time"
 
@@ -382,3 +383,11 @@ func decodeList(b []byte) ([][]byte, error) {
 	})
 	return out, err
 }
+
+// eachField calls f for every varint and bytes field of a protobuf message; fields of
+// other types are skipped.
+func eachField(b []byte, f func(n wire.Number, v uint64, s []byte) error) error {
+	return wire.Fields(b, errDamaged, f)
+}
+
+var errDamaged = errors.New("raftnet: message is damaged")

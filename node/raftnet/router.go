@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/wire"
 )
 
@@ -38,7 +39,7 @@ const (
 
 // RouterConfig configures a Router.
 type RouterConfig struct {
-	Network Network
+	Network rpc.Network
 	Support Support
 	// Prefer names the node that should lead the range, out of its live voters; 0 or nil
 	// leaves it to a hash. It must never name a witness while there is another.
@@ -159,13 +160,13 @@ func NewRouter(cfg RouterConfig) (*Router, error) {
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.takeover = newTakeover(r)
 	n := cfg.Network
-	n.HandleInline(MethodRaftAppend, r.onAppend)
-	n.HandleInline(MethodRaftHeartbeat, r.onAppend)
-	n.Handle(MethodRaftVote, r.route((*RangeTransport).serveVote))
-	n.Handle(MethodRaftPreVote, r.route((*RangeTransport).servePreVote))
-	n.Handle(MethodRaftTimeoutNow, r.route((*RangeTransport).serveTimeoutNow))
-	n.Handle(MethodRaftNudge, r.onNudge)
-	n.Handle(MethodRaftRelease, r.onRelease)
+	n.HandleInline(rpc.MethodRaftAppend, r.onAppend)
+	n.HandleInline(rpc.MethodRaftHeartbeat, r.onAppend)
+	n.Handle(rpc.MethodRaftVote, r.route((*RangeTransport).serveVote))
+	n.Handle(rpc.MethodRaftPreVote, r.route((*RangeTransport).servePreVote))
+	n.Handle(rpc.MethodRaftTimeoutNow, r.route((*RangeTransport).serveTimeoutNow))
+	n.Handle(rpc.MethodRaftNudge, r.onNudge)
+	n.Handle(rpc.MethodRaftRelease, r.onRelease)
 	if h, ok := cfg.Support.(interface {
 		OnLapse(func(keys.NodeID))
 		OnGranted(func(keys.NodeID))
@@ -183,7 +184,7 @@ func (r *Router) Add(cfg RangeConfig) (*RangeTransport, error) {
 	if cfg.Range <= 0 || cfg.Replica <= 0 || cfg.AppliedTerm == nil {
 		return nil, fmt.Errorf("raftnet: a transport needs a range (%d), a replica (%d) and AppliedTerm", cfg.Range, cfg.Replica)
 	}
-	t := &RangeTransport{router: r, cfg: cfg, self: ServerID(r.self, cfg.Replica), rpc: make(chan raft.RPC, r.cfg.MaxPending+8)}
+	t := &RangeTransport{router: r, cfg: cfg, self: ServerID(r.self, cfg.Replica), inbox: make(chan raft.RPC, r.cfg.MaxPending+8)}
 	t.ctx, t.cancel = context.WithCancel(r.ctx)
 	t.peers.Store(&map[raft.ServerID]*raftPeer{})
 	r.mu.Lock()
@@ -266,24 +267,24 @@ func (r *Router) all() []*RangeTransport {
 func (r *Router) find(payload []byte) (*RangeTransport, error) {
 	id, ok := peekRange(payload)
 	if !ok {
-		return nil, remoteErrorf(CodeGeneric, "raftnet: a raft message of %d bytes names no range", len(payload))
+		return nil, rpc.RemoteErrorf(rpc.CodeGeneric, "raftnet: a raft message of %d bytes names no range", len(payload))
 	}
 	t := r.get(id)
 	if t == nil {
-		return nil, remoteErrorf(CodeNoReplica, "raftnet: n%d has no replica of r%d", r.self, id)
+		return nil, rpc.RemoteErrorf(rpc.CodeNoReplica, "raftnet: n%d has no replica of r%d", r.self, id)
 	}
 	return t, nil
 }
 
 // onAppend runs on the goroutine that reads the stream.
-func (r *Router) onAppend(from keys.NodeID, payload []byte, reply Replier) {
+func (r *Router) onAppend(from keys.NodeID, payload []byte, reply rpc.Replier) {
 	t, err := r.find(payload)
 	if err != nil {
 		reply.Reply(nil, err)
 		return
 	}
 	if !t.admit() {
-		reply.Reply(nil, remoteErrorf(CodeOverloaded, "raftnet: %d messages are in flight to %s of r%d (the limit)", r.cfg.MaxPending, t.self, t.cfg.Range))
+		reply.Reply(nil, rpc.RemoteErrorf(rpc.CodeOverloaded, "raftnet: %d messages are in flight to %s of r%d (the limit)", r.cfg.MaxPending, t.self, t.cfg.Range))
 		return
 	}
 	go func() {
@@ -301,14 +302,14 @@ func (t *RangeTransport) admit() bool {
 	return true
 }
 
-func (r *Router) route(serve func(*RangeTransport, keys.NodeID, []byte) ([]byte, error)) Handler {
+func (r *Router) route(serve func(*RangeTransport, keys.NodeID, []byte) ([]byte, error)) rpc.Handler {
 	return func(_ context.Context, from keys.NodeID, payload []byte) ([]byte, error) {
 		t, err := r.find(payload)
 		if err != nil {
 			return nil, err
 		}
 		if !t.admit() {
-			return nil, remoteErrorf(CodeOverloaded, "raftnet: %d messages are in flight to %s of r%d (the limit)", r.cfg.MaxPending, t.self, t.cfg.Range)
+			return nil, rpc.RemoteErrorf(rpc.CodeOverloaded, "raftnet: %d messages are in flight to %s of r%d (the limit)", r.cfg.MaxPending, t.self, t.cfg.Range)
 		}
 		defer t.serving.Add(-1)
 		return serve(t, from, payload)
@@ -402,7 +403,7 @@ func (r *Router) onRelease(_ context.Context, from keys.NodeID, payload []byte) 
 		}
 		return nil, nil
 	case t == nil:
-		return nil, remoteErrorf(CodeNoReplica, "raftnet: n%d has no replica of r%d", r.self, e.rangeID)
+		return nil, rpc.RemoteErrorf(rpc.CodeNoReplica, "raftnet: n%d has no replica of r%d", r.self, e.rangeID)
 	}
 	w := wireBuf{}
 	w.flag(1, t.released(term))
@@ -425,7 +426,7 @@ func (r *Router) askRelease(t *RangeTransport) {
 	ok := r.spawn(func() {
 		ctx, cancel := context.WithTimeout(t.ctx, r.cfg.VoteTimeout)
 		defer cancel()
-		out, err := r.cfg.Network.Call(ctx, f.holder, Control, MethodRaftRelease, encodeRelease(envelope{rangeID: t.cfg.Range}, f.term, true))
+		out, err := r.cfg.Network.Call(ctx, f.holder, rpc.Control, rpc.MethodRaftRelease, encodeRelease(envelope{rangeID: t.cfg.Range}, f.term, true))
 		released := false
 		if err == nil {
 			err = eachField(out, func(n wire.Number, v uint64, _ []byte) error {
@@ -433,8 +434,8 @@ func (r *Router) askRelease(t *RangeTransport) {
 				return nil
 			})
 		}
-		var re *RemoteError
-		if errors.As(err, &re) && re.Code == CodeNoReplica {
+		var re *rpc.RemoteError
+		if errors.As(err, &re) && re.Code == rpc.CodeNoReplica {
 			released, err = true, nil // it has no such replica: nobody there can lead
 		}
 		if err == nil && released {

@@ -169,7 +169,7 @@ func (k *takeover) rank(t *RangeTransport, rf *raft.Raft) int {
 	if len(live) == 0 {
 		return 0
 	}
-	first := int(mix(uint64(t.cfg.Range)) % uint64(len(live)))
+	first := int(scatter(t.cfg.Range) % uint64(len(live)))
 	if k.r.cfg.Prefer != nil {
 		if i := slices.Index(live, k.r.cfg.Prefer(t.cfg.Range, slices.Clone(live))); i >= 0 {
 			first = i
@@ -530,4 +530,12 @@ func (k *takeover) betterLog(t *RangeTransport, req *voteRequest) {
 	if start {
 		k.drive(t, func(s *slot) { k.elect(t, rf, s, true, Cause{Why: "its log is ahead of a candidate's"}) })
 	}
+}
+
+// scatter spreads range IDs evenly, by the finalizer of splitmix64. All nodes must compute the same.
+func scatter(id keys.RangeID) uint64 {
+	x := uint64(id)
+	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
+	x = (x ^ x>>27) * 0x94d049bb133111eb
+	return x ^ x>>31
 }

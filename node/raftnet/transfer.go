@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/atolldb/atoll/node/hlc"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // Transfer hands leadership to a live, caught-up voter, and returns once it was asked to
@@ -150,11 +151,11 @@ func (t *RangeTransport) TimeoutNow(id raft.ServerID, _ raft.ServerAddress, _ *r
 	}
 	ctx, cancel := context.WithTimeout(t.ctx, t.router.cfg.VoteTimeout)
 	defer cancel()
-	class := Control
+	class := rpc.Control
 	if len(state) > maxControlState {
-		class = Bulk
+		class = rpc.Bulk
 	}
-	_, err = t.router.cfg.Network.Call(ctx, p.node, class, MethodRaftTimeoutNow, req.encode(nil))
+	_, err = t.router.cfg.Network.Call(ctx, p.node, class, rpc.MethodRaftTimeoutNow, req.encode(nil))
 	// A target that did not answer in time may still stand for election. To stand against it would cost the range
 	// seconds and its row locks; if it does not win, the sweep sees to that (leaseless).
 	t.asked.Store(errors.Is(err, context.DeadlineExceeded) && t.router.support.Live(p.node))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // The argument for leases, in short. A leads a range in term T and B is another voter.
@@ -124,7 +125,7 @@ type RangeTransport struct {
 	router *Router
 	cfg    RangeConfig
 	self   raft.ServerID
-	rpc    chan raft.RPC
+	inbox  chan raft.RPC
 	raft   atomic.Pointer[raft.Raft]
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -182,7 +183,7 @@ func (t *RangeTransport) ID() raft.ServerID { return t.self }
 func (t *RangeTransport) Range() keys.RangeID { return t.cfg.Range }
 
 // Consumer implements raft.Transport.
-func (t *RangeTransport) Consumer() <-chan raft.RPC { return t.rpc }
+func (t *RangeTransport) Consumer() <-chan raft.RPC { return t.inbox }
 
 // LocalAddr implements raft.Transport.
 func (t *RangeTransport) LocalAddr() raft.ServerAddress { return raft.ServerAddress(t.self) }
@@ -524,15 +525,15 @@ func (t *RangeTransport) MayLead() bool {
 func (t *RangeTransport) deliver(cmd any, data io.Reader) (any, error) {
 	rc := make(chan raft.RPCResponse, 1)
 	select {
-	case t.rpc <- raft.RPC{Command: cmd, RespChan: rc, Reader: data}:
+	case t.inbox <- raft.RPC{Command: cmd, RespChan: rc, Reader: data}:
 	case <-t.ctx.Done():
-		return nil, remoteErrorf(CodeShutdown, "raftnet: replica %s of r%d is shutting down", t.self, t.cfg.Range)
+		return nil, rpc.RemoteErrorf(rpc.CodeShutdown, "raftnet: replica %s of r%d is shutting down", t.self, t.cfg.Range)
 	}
 	select {
 	case r := <-rc:
 		return r.Response, r.Error
 	case <-t.ctx.Done():
-		return nil, remoteErrorf(CodeShutdown, "raftnet: replica %s of r%d is shutting down", t.self, t.cfg.Range)
+		return nil, rpc.RemoteErrorf(rpc.CodeShutdown, "raftnet: replica %s of r%d is shutting down", t.self, t.cfg.Range)
 	}
 }
 

@@ -8,21 +8,22 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // check refuses messages that are not for this replica.
 func (t *RangeTransport) check(e *envelope) error {
 	if e.to != t.cfg.Replica {
-		return remoteErrorf(CodeNoReplica, "raftnet: the message is for replica %d of r%d, this is %s", e.to, t.cfg.Range, t.self)
+		return rpc.RemoteErrorf(rpc.CodeNoReplica, "raftnet: the message is for replica %d of r%d, this is %s", e.to, t.cfg.Range, t.self)
 	}
 	if g := t.router.cfg.RecoveryGeneration; e.generation != g {
-		return remoteErrorf(CodeNoReplica, "raftnet: the message is of recovery generation %d, r%d here is of %d", e.generation, t.cfg.Range, g)
+		return rpc.RemoteErrorf(rpc.CodeNoReplica, "raftnet: the message is of recovery generation %d, r%d here is of %d", e.generation, t.cfg.Range, g)
 	}
 	return nil
 }
 
 // serveAppend handles an AppendEntries that has arrived.
-func (t *RangeTransport) serveAppend(from keys.NodeID, payload []byte, reply Replier) {
+func (t *RangeTransport) serveAppend(from keys.NodeID, payload []byte, reply rpc.Replier) {
 	var req appendRequest
 	err := req.decode(payload)
 	if err == nil {
@@ -176,14 +177,14 @@ func (t *RangeTransport) serveTimeoutNow(from keys.NodeID, payload []byte) ([]by
 	}
 	r := t.raft.Load()
 	if r == nil {
-		return nil, remoteErrorf(CodeShutdown, "raftnet: replica %s is starting", t.self)
+		return nil, rpc.RemoteErrorf(rpc.CodeShutdown, "raftnet: replica %s is starting", t.self)
 	}
 	token := releaseToken{leader: from, term: req.term}
 	if _, self := t.voters(r); !self || r.CurrentTerm() != req.term || t.Leader() != from || r.State() == raft.Leader {
-		return nil, remoteErrorf(CodeGuard, "raftnet: %s is in term %d of r%d and follows n%d; a transfer from n%d in term %d is stale", t.self, r.CurrentTerm(), t.cfg.Range, t.Leader(), from, req.term)
+		return nil, rpc.RemoteErrorf(rpc.CodeGuard, "raftnet: %s is in term %d of r%d and follows n%d; a transfer from n%d in term %d is stale", t.self, r.CurrentTerm(), t.cfg.Range, t.Leader(), from, req.term)
 	}
 	if !t.enterVote(t.router.self, token, false) {
-		return nil, remoteErrorf(CodeGuard, "raftnet: %s may not campaign yet", t.self)
+		return nil, rpc.RemoteErrorf(rpc.CodeGuard, "raftnet: %s may not campaign yet", t.self)
 	}
 	if len(req.state) > 0 && t.cfg.TakeOver != nil {
 		if err := t.cfg.TakeOver(req.state); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // encodeBufs are the buffers of outgoing AppendEntries; Network copies what it sends.
@@ -53,10 +54,10 @@ func (t *RangeTransport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, a
 		encodeBufs.Put(bp)
 	}()
 
-	class, method := Data, MethodRaftAppend
+	class, method := rpc.Data, rpc.MethodRaftAppend
 	if len(args.Entries) == 0 {
 		// It rides along with the next heartbeat of the node pair.
-		class, method = Control, MethodRaftHeartbeat
+		class, method = rpc.Control, rpc.MethodRaftHeartbeat
 	}
 	t.blocked.Add(1)
 	defer t.blocked.Add(-1)
@@ -226,7 +227,7 @@ func (t *RangeTransport) RequestVote(id raft.ServerID, _ raft.ServerAddress, arg
 	t.startLowLocked(args.Term)
 	t.mu.Unlock()
 	req := voteRequest{envelope: t.envelopeTo(p), term: args.Term, lastIndex: args.LastLogIndex, lastTerm: args.LastLogTerm, transfer: args.LeadershipTransfer, token: token}
-	r, err := t.askVote(ctx, p, MethodRaftVote, &req)
+	r, err := t.askVote(ctx, p, rpc.MethodRaftVote, &req)
 	t.answered(p, args.Term, err == nil && r.granted)
 	if err != nil {
 		return err
@@ -247,7 +248,7 @@ func (t *RangeTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, 
 		return errGuard
 	}
 	req := voteRequest{envelope: t.envelopeTo(p), term: args.Term, lastIndex: args.LastLogIndex, lastTerm: args.LastLogTerm}
-	r, err := t.askVote(t.ctx, p, MethodRaftPreVote, &req)
+	r, err := t.askVote(t.ctx, p, rpc.MethodRaftPreVote, &req)
 	if err != nil {
 		return err
 	}
@@ -255,9 +256,9 @@ func (t *RangeTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, 
 	return nil
 }
 
-func (t *RangeTransport) askVote(ctx context.Context, p *raftPeer, m Method, req *voteRequest) (voteResponse, error) {
+func (t *RangeTransport) askVote(ctx context.Context, p *raftPeer, m rpc.Method, req *voteRequest) (voteResponse, error) {
 	limit := t.router.cfg.VoteTimeout
-	if m == MethodRaftVote {
+	if m == rpc.MethodRaftVote {
 		limit = t.router.cfg.voteLimit()
 	}
 	if !t.router.support.Live(p.node) {
@@ -266,7 +267,7 @@ func (t *RangeTransport) askVote(ctx context.Context, p *raftPeer, m Method, req
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	var r voteResponse
-	out, err := t.router.cfg.Network.Call(ctx, p.node, Control, m, req.encode(nil))
+	out, err := t.router.cfg.Network.Call(ctx, p.node, rpc.Control, m, req.encode(nil))
 	if err != nil {
 		return r, err
 	}
@@ -304,7 +305,7 @@ var errBusy = errors.New("raftnet: raft's main loop is busy")
 // inject hands raft a message without waiting for its answer.
 func (t *RangeTransport) inject(cmd any) error {
 	select {
-	case t.rpc <- raft.RPC{Command: cmd, RespChan: make(chan raft.RPCResponse, 1)}:
+	case t.inbox <- raft.RPC{Command: cmd, RespChan: make(chan raft.RPCResponse, 1)}:
 		return nil
 	case <-t.ctx.Done():
 		return ErrTransportClosed
@@ -367,7 +368,7 @@ func (t *RangeTransport) trialElection(r *raft.Raft, above uint64) bool {
 		q.envelope = t.envelopeTo(p)
 		asked++
 		go func() {
-			resp, err := t.askVote(ctx, p, MethodRaftPreVote, &q)
+			resp, err := t.askVote(ctx, p, rpc.MethodRaftPreVote, &q)
 			granted <- err == nil && resp.granted
 		}()
 	}

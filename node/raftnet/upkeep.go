@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // markDirty notes that a range's followers may soon need a nudge.
@@ -210,7 +211,7 @@ func (r *Router) sendNudges(node keys.NodeID, items []nudge) {
 	r.metrics.nudges.Add(float64(len(items)))
 	ctx, cancel := context.WithTimeout(r.ctx, time.Second)
 	defer cancel()
-	out, err := r.cfg.Network.Call(ctx, node, Control, MethodRaftNudge, encodeList(bodies))
+	out, err := r.cfg.Network.Call(ctx, node, rpc.Control, rpc.MethodRaftNudge, encodeList(bodies))
 	if err != nil {
 		return
 	}
@@ -246,6 +247,6 @@ func (t *RangeTransport) noteLeadership(rf *raft.Raft) {
 		return
 	}
 	for _, p := range *t.peers.Load() {
-		t.router.cfg.Network.Notify(p.node, Control, MethodRaftRelease, encodeRelease(t.envelopeTo(p), was, false))
+		t.router.cfg.Network.Notify(p.node, rpc.Control, rpc.MethodRaftRelease, encodeRelease(t.envelopeTo(p), was, false))
 	}
 }

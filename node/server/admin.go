@@ -12,7 +12,7 @@ import (
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/ddl"
 )
 
@@ -110,7 +110,7 @@ func pendingMember(ctx context.Context, net cluster.AddrCaller, stands *cluster.
 			continue
 		}
 		cctx, cancel := context.WithTimeout(ctx, pendingWait)
-		why, err := net.CallAddr(cctx, n.Addr, raftnet.MethodInitPending, nil)
+		why, err := net.CallAddr(cctx, n.Addr, rpc.MethodInitPending, nil)
 		cancel()
 		switch {
 		case err == nil && len(why) > 0:
@@ -133,8 +133,8 @@ func (s *Server) whyPending(context.Context, keys.NodeID, []byte) ([]byte, error
 
 // operator returns a network without identity, from which nodes can be called by their addresses. With
 // certificates, it needs a node's own.
-func operator(certs string) (*raftnet.TCP, error) {
-	tc := raftnet.TCPConfig{Resolve: func(keys.NodeID) (string, bool) { return "", false }}
+func operator(certs string) (*rpc.TCP, error) {
+	tc := rpc.TCPConfig{Resolve: func(keys.NodeID) (string, bool) { return "", false }}
 	if certs != "" {
 		c, err := openCertificates(certs, slog.Default())
 		if err != nil {
@@ -146,5 +146,5 @@ func operator(certs string) (*raftnet.TCP, error) {
 	if tc.Listener, err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
 		return nil, err
 	}
-	return raftnet.ListenTCP(tc)
+	return rpc.ListenTCP(tc)
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/pgwire"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
@@ -33,10 +33,10 @@ const signalWait = 2 * time.Second
 
 // serveBackends answers other nodes about this node's sessions.
 func serveBackends(n *host.Node, e *session.Engine, pg *pgwire.Server) {
-	n.Net.Handle(raftnet.MethodSQLStatus, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
+	n.Net.Handle(rpc.MethodSQLStatus, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
 		return encodeWaits(encodeSessions(e.Sessions()), lockWaits(n)), nil
 	})
-	n.Net.Handle(raftnet.MethodSQLCancel, func(_ context.Context, _ keys.NodeID, b []byte) ([]byte, error) {
+	n.Net.Handle(rpc.MethodSQLCancel, func(_ context.Context, _ keys.NodeID, b []byte) ([]byte, error) {
 		s, err := decodeSignal(b)
 		switch {
 		case err != nil:
@@ -53,7 +53,7 @@ func serveBackends(n *host.Node, e *session.Engine, pg *pgwire.Server) {
 // Sessions implements session.Backends.
 func (b backends) Sessions(ctx context.Context) (out []catalog.SessionInfo, waits []catalog.LockWait) {
 	waits = lockWaits(b.n)
-	b.n.Ask(ctx, raftnet.Data, raftnet.MethodSQLStatus, func(_ keys.NodeID, answer []byte) {
+	b.n.Ask(ctx, rpc.Data, rpc.MethodSQLStatus, func(_ keys.NodeID, answer []byte) {
 		sessions, w, err := decodeSessions(answer)
 		if err == nil {
 			out, waits = append(out, sessions...), append(waits, w...)
@@ -80,7 +80,7 @@ func (b backends) cancel(pid, secret uint32) {
 func (b backends) send(ctx context.Context, s signal) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, signalWait)
 	defer cancel()
-	return b.n.Net.Call(ctx, keys.NodeID(client.NodeOf(s.pid)), raftnet.Control, raftnet.MethodSQLCancel, encodeSignal(s))
+	return b.n.Net.Call(ctx, keys.NodeID(client.NodeOf(s.pid)), rpc.Control, rpc.MethodSQLCancel, encodeSignal(s))
 }
 
 // sessionsVersion is the first byte of encoded sessions and signals; the rest is in protobuf wire

@@ -20,7 +20,7 @@ import (
 
 	"github.com/atolldb/atoll/node/cluster"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/ddl"
 )
 
@@ -42,9 +42,9 @@ func startSecureNode(t *testing.T) (sql, web string) {
 		stop()
 		require.NoError(t, <-done)
 	})
-	tc := raftnet.TCPConfig{Listen: "127.0.0.1:0", Resolve: func(keys.NodeID) (string, bool) { return "", false }}
+	tc := rpc.TCPConfig{Listen: "127.0.0.1:0", Resolve: func(keys.NodeID) (string, bool) { return "", false }}
 	tc.ServerTLS, tc.ClientTLS = open(t, certs, nil).peer()
-	client, err := raftnet.ListenTCP(tc)
+	client, err := rpc.ListenTCP(tc)
 	require.NoError(t, err)
 	defer client.Close()
 	verifier, err := ddl.ScramVerifier("secret")

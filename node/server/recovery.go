@@ -5,13 +5,13 @@ import (
 	"errors"
 	"time"
 
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/recovery"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // Recovery speaks with nodes for an operator after the loss of quorums (package recovery): over the port
 // between nodes, which a node's certificate opens and no client's.
-type Recovery struct{ net *raftnet.TCP }
+type Recovery struct{ net *rpc.TCP }
 
 var _ recovery.Nodes = (*Recovery)(nil)
 
@@ -32,10 +32,10 @@ const lostPause = 200 * time.Millisecond
 
 // call repeats what lost its connection, until ctx ends: a connection on which nothing comes for a while
 // is closed, and a step may take longer. Every call of a recovery is harmless to repeat.
-func (r *Recovery) call(ctx context.Context, addr string, m raftnet.Method, payload []byte) ([]byte, error) {
+func (r *Recovery) call(ctx context.Context, addr string, m rpc.Method, payload []byte) ([]byte, error) {
 	for {
 		b, err := r.net.CallAddr(ctx, addr, m, payload)
-		if !errors.Is(err, raftnet.ErrConnLost) {
+		if !errors.Is(err, rpc.ErrConnLost) {
 			return b, err
 		}
 		t := time.NewTimer(lostPause)
@@ -50,7 +50,7 @@ func (r *Recovery) call(ctx context.Context, addr string, m raftnet.Method, payl
 
 // Inventory implements recovery.Nodes.
 func (r *Recovery) Inventory(ctx context.Context, addr string) (*recovery.Inventory, error) {
-	b, err := r.call(ctx, addr, raftnet.MethodRecoveryInventory, nil)
+	b, err := r.call(ctx, addr, rpc.MethodRecoveryInventory, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (r *Recovery) Stage(ctx context.Context, addr string, p *recovery.Plan) err
 	if err != nil {
 		return err
 	}
-	_, err = r.call(ctx, addr, raftnet.MethodRecoveryStage, b)
+	_, err = r.call(ctx, addr, rpc.MethodRecoveryStage, b)
 	return err
 }
 
@@ -73,6 +73,6 @@ func (r *Recovery) Step(ctx context.Context, addr string, s *recovery.Step) erro
 	if err != nil {
 		return err
 	}
-	_, err = r.call(ctx, addr, raftnet.MethodRecoveryStep, b)
+	_, err = r.call(ctx, addr, rpc.MethodRecoveryStep, b)
 	return err
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/pgwire"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -45,7 +45,7 @@ type Server struct {
 	fatal   chan error
 	cores   *cores.Cores // shared by statements and ranges
 
-	tcp   atomic.Pointer[raftnet.TCP]
+	tcp   atomic.Pointer[rpc.TCP]
 	node  atomic.Pointer[host.Node]
 	sql   atomic.Pointer[sqlLayer]
 	ready atomic.Bool
@@ -226,12 +226,12 @@ func (s *Server) oldestRead() hlc.Timestamp {
 }
 
 // listen opens the port for the other nodes.
-func (s *Server) listen(resolve func(keys.NodeID) (string, bool), boots raftnet.BootRegistry) (host.Network, error) {
-	tc := raftnet.TCPConfig{Listen: s.cfg.Listen, Resolve: resolve, Boots: boots, OnStale: s.onFatal, Logger: s.cfg.Log, Registerer: s.reg}
+func (s *Server) listen(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
+	tc := rpc.TCPConfig{Listen: s.cfg.Listen, Resolve: resolve, Boots: boots, OnStale: s.onFatal, Logger: s.cfg.Log, Registerer: s.reg}
 	if s.certs != nil {
 		tc.ServerTLS, tc.ClientTLS = s.certs.peer()
 	}
-	t, err := raftnet.ListenTCP(tc)
+	t, err := rpc.ListenTCP(tc)
 	if err != nil {
 		return nil, fmt.Errorf("--listen %s: %w", s.cfg.Listen, err)
 	}
@@ -245,7 +245,7 @@ func (s *Server) listen(resolve func(keys.NodeID) (string, bool), boots raftnet.
 			s.pending.Store(true)
 		}
 	}
-	t.Handle(raftnet.MethodInitPending, s.whyPending)
+	t.Handle(rpc.MethodInitPending, s.whyPending)
 	return t, nil
 }
 
@@ -255,7 +255,7 @@ func (s *Server) startSQL(n *host.Node) (*sqlLayer, error) {
 	db := session.CatalogDB{DB: n.DB, Clock: n.Clock, Sender: n.Sender}
 	l.catalog = catalog.NewManager(catalog.Config{DB: db, Node: n.Identity.Node, KeepDropped: s.cfg.GCTTL, Collectable: n.Store.Collectable, SpaceShort: n.Store.SpaceShort, Logger: s.cfg.Log, Registerer: s.reg,
 		Live: n.Agent.Live, OnPublish: func() { tellSchemaChange(n) }})
-	n.Net.Handle(raftnet.MethodSQLSchema, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
+	n.Net.Handle(rpc.MethodSQLSchema, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
 		l.catalog.Nudge()
 		return nil, nil
 	})
@@ -302,7 +302,7 @@ func (s *Server) freeDisk() (int64, error) {
 func tellSchemaChange(n *host.Node) {
 	for _, id := range n.Directory.Nodes() {
 		if id != n.Identity.Node {
-			n.Net.Notify(id, raftnet.Control, raftnet.MethodSQLSchema, nil)
+			n.Net.Notify(id, rpc.Control, rpc.MethodSQLSchema, nil)
 		}
 	}
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/atolldb/atoll/node/cluster"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
 )
 
@@ -59,7 +59,7 @@ func startNodes(t testing.TB, n int, options ...func(*Config)) []string {
 			require.NoError(t, <-done)
 		}
 	})
-	client, err := raftnet.ListenTCP(raftnet.TCPConfig{Listen: "127.0.0.1:0", Resolve: func(keys.NodeID) (string, bool) { return "", false }})
+	client, err := rpc.ListenTCP(rpc.TCPConfig{Listen: "127.0.0.1:0", Resolve: func(keys.NodeID) (string, bool) { return "", false }})
 	require.NoError(t, err)
 	defer client.Close()
 	eventually(t, func() error {

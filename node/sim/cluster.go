@@ -15,6 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store"
 	"github.com/atolldb/atoll/node/txn"
@@ -27,7 +28,7 @@ type sim struct {
 	opts  Options
 	shape shape
 	rng   *rand.Rand // of the driver's goroutine only
-	net   *raftnet.MemNet
+	net   *rpc.MemNet
 	nodes []*node
 	trace *trace
 
@@ -94,7 +95,7 @@ type process struct {
 	ready  chan struct{} // closed when host stands, or will not
 	host   *host.Node    // valid once ready is closed; nil if it did not open
 	sql    *sqlLayer     // the same; nil without SQL
-	net    atomic.Pointer[raftnet.MemNode]
+	net    atomic.Pointer[rpc.MemNode]
 }
 
 func newSim(opts Options) *sim {
@@ -102,7 +103,7 @@ func newSim(opts Options) *sim {
 	s := &sim{opts: opts, rng: rng, shape: drawShape(rng, opts.Focus), trace: newTrace(opts.Level), stop: make(chan struct{})}
 	// Not of drawShape: what is drawn in the other seeds stays as it is, and finds the planted bugs that it found.
 	s.shape.disks = s.shape.disks || opts.Focus == FocusNone && opts.Seed%4 == 0
-	s.net = raftnet.NewMemNet(opts.Seed)
+	s.net = rpc.NewMemNet(opts.Seed)
 	s.net.SetDelay(50*time.Microsecond, s.shape.maxDelay)
 	s.net.SetLossTimeout(s.shape.loss)
 	s.trace.add("shape %+v", s.shape)
@@ -220,7 +221,7 @@ func (p *process) run(ctx context.Context) {
 		Clock: hlc.NewClock(n.machine.wall, maxOffset), Time: n.machine,
 		Support: s.shape.support, Planted: s.opts.Plant.Raftnet | raftnet.PlantDisturb, Log: log, Pushdown: filters{},
 		PlantUnsyncedLog: s.opts.Plant.UnsyncedLog, PlantSilentClocks: s.opts.Plant.SilentClocks, PlantNoDiskWatch: s.opts.Plant.NoDiskWatch,
-		Listen: func(_ func(keys.NodeID) (string, bool), boots raftnet.BootRegistry) (host.Network, error) {
+		Listen: func(_ func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
 			if p.dead.Load() {
 				return nil, errors.New("the node was killed while it started") // the address is its successor's
 			}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sim/check"
 )
 
@@ -42,7 +42,7 @@ func Run(opts Options) *Report {
 	s.hist.used, s.hist.usedR, s.hist.stats.Faults = map[int]bool{}, map[int]bool{}, map[string]int{}
 	s.hist.rng = rand.New(rand.NewPCG(opts.Seed, 3))
 	s.run()
-	s.hist.stats.Snapshots = s.net.Sent(raftnet.MethodSnapshotEnd)
+	s.hist.stats.Snapshots = s.net.Sent(rpc.MethodSnapshotEnd)
 	return &Report{Seed: opts.Seed, Faults: s.faults, Stats: s.hist.stats, Virtual: time.Since(s.trace.start),
 		trace: s.trace, lists: s.hist.lists, regs: s.hist.regs, unnoticed: opts.Unnoticed}
 }

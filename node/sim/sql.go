@@ -16,8 +16,8 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/panics"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/eval"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	sqlclient "github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/exec/pushdown"
@@ -58,12 +58,12 @@ func startSQL(h *host.Node, log *slog.Logger, noDrain bool) (*sqlLayer, error) {
 		OnPublish: func() {
 			for _, id := range h.Directory.Nodes() {
 				if id != h.Identity.Node {
-					h.Net.Notify(id, raftnet.Control, raftnet.MethodSQLSchema, nil)
+					h.Net.Notify(id, rpc.Control, rpc.MethodSQLSchema, nil)
 				}
 			}
 		},
 	})}
-	h.Net.Handle(raftnet.MethodSQLSchema, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
+	h.Net.Handle(rpc.MethodSQLSchema, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
 		l.catalog.Nudge()
 		return nil, nil
 	})

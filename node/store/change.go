@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 const (
@@ -289,7 +290,7 @@ func (s *Store) removeMember(ctx context.Context, r *rep, node keys.NodeID) erro
 		s.spawn(func() {
 			ctx, cancel := context.WithTimeout(s.ctx, 10*time.Second)
 			defer cancel()
-			if _, err := s.callReplica(ctx, node, raftnet.MethodReplicaRemove, rd.Replica, &now); err != nil {
+			if _, err := s.callReplica(ctx, node, rpc.MethodReplicaRemove, rd.Replica, &now); err != nil {
 				s.logger.Debug("a removed replica could not be told; it will find out", "range", r.rangeID, "peer", node, "err", err)
 			}
 		})

@@ -12,8 +12,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // A leaseholder closes timestamps (S24) at a distance from its clock, and tells the nodes that have
@@ -166,7 +166,7 @@ func (s *Store) closeClass(fresh bool, target hlc.Timestamp, out map[keys.NodeID
 	}
 	for node, list := range out {
 		for at := 0; at < len(list); at += maxClosedEntries {
-			s.cfg.Network.Notify(node, raftnet.Control, raftnet.MethodReplicaClosed, encodeClosed(target, list[at:min(at+maxClosedEntries, len(list))]))
+			s.cfg.Network.Notify(node, rpc.Control, rpc.MethodReplicaClosed, encodeClosed(target, list[at:min(at+maxClosedEntries, len(list))]))
 		}
 		if len(list) == 0 {
 			delete(out, node) // it has had no replica for a round

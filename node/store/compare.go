@@ -13,10 +13,10 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/mvcc"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -197,7 +197,7 @@ func (s *Store) askDigest(ctx context.Context, node keys.NodeID, id raftcmd.ID, 
 	}
 	q := append([]byte{recordVersion}, id[:]...)
 	for try := 0; ; try++ {
-		b, err := s.cfg.Network.Call(ctx, node, raftnet.Data, raftnet.MethodReplicaDigest, q)
+		b, err := s.cfg.Network.Call(ctx, node, rpc.Data, rpc.MethodReplicaDigest, q)
 		switch {
 		case err == nil && (len(b) != 1+8+32 || b[0] != recordVersion || binary.BigEndian.Uint64(b[1:]) != pos.Index):
 			return sum, fmt.Errorf("store: node %d answered with %d bytes for index %d: %x", node, len(b), pos.Index, b[:min(len(b), 9)])

@@ -17,13 +17,14 @@ import (
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/eval"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // Config is what a store is made of.
 type Config struct {
 	Engines   *Engines
 	Node      keys.NodeID
-	Network   raftnet.Network
+	Network   rpc.Network
 	Router    *raftnet.Router
 	Support   raftnet.Support
 	Clock     *hlc.Clock

@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // A change that was given up leaves a replica behind, which its node removes for good once nobody
@@ -193,7 +194,7 @@ func TestCopyOfAnUnfinishedChangeIsNotUsed(t *testing.T) {
 		spare := c.join("spare", "a")
 		first := c.leaseholder(2)
 		r := first.store.get(2)
-		spare.ep.Handle(raftnet.MethodReplicaCreate, func(ctx context.Context, from keys.NodeID, b []byte) ([]byte, error) {
+		spare.ep.Handle(rpc.MethodReplicaCreate, func(ctx context.Context, from keys.NodeID, b []byte) ([]byte, error) {
 			answer, err := spare.store.onReplicaCreate(ctx, from, b)
 			for _, n := range c.nodes[:3] {
 				if n != first {
@@ -209,7 +210,7 @@ func TestCopyOfAnUnfinishedChangeIsNotUsed(t *testing.T) {
 		require.Error(t, err)
 		require.NotNil(t, spare.store.get(2), "it has a replica, if not a copy")
 		c.net.Isolate(spare.id) // or it would find out that it belongs to nothing
-		spare.ep.Handle(raftnet.MethodReplicaCreate, spare.store.onReplicaCreate)
+		spare.ep.Handle(rpc.MethodReplicaCreate, spare.store.onReplicaCreate)
 
 		for _, n := range c.nodes[:3] {
 			if n != first {
@@ -248,8 +249,8 @@ func TestMissingMetaRecordIsNoMerge(t *testing.T) {
 		l := c.leaseholder(2)
 		behind := c.nodes[int(l.id)%3]
 		r := behind.store.get(2)
-		for _, m := range []raftnet.Method{raftnet.MethodRaftAppend, raftnet.MethodRaftHeartbeat, raftnet.MethodRaftNudge} {
-			behind.ep.HandleInline(m, func(_ keys.NodeID, _ []byte, reply raftnet.Replier) { reply.Reply(nil, raftnet.ErrClosed) })
+		for _, m := range []rpc.Method{rpc.MethodRaftAppend, rpc.MethodRaftHeartbeat, rpc.MethodRaftNudge} {
+			behind.ep.HandleInline(m, func(_ keys.NodeID, _ []byte, reply rpc.Replier) { reply.Reply(nil, rpc.ErrClosed) })
 		}
 		require.NoError(t, l.splitAt(t.Context(), tkey(5)))
 		// Raft looks every one to two timeouts whether the last contact is older than one.

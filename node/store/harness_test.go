@@ -19,6 +19,7 @@ import (
 	"github.com/atolldb/atoll/node/kv/dist"
 	"github.com/atolldb/atoll/node/liveness"
 	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -35,7 +36,7 @@ type testNode struct {
 
 	engines *Engines
 	local   *cluster.Local
-	ep      *raftnet.MemNode
+	ep      *rpc.MemNode
 	dir     *cluster.Directory
 	agent   *liveness.Agent
 	router  *raftnet.Router
@@ -47,13 +48,13 @@ type testNode struct {
 
 type testCluster struct {
 	t     *testing.T
-	net   *raftnet.MemNet
+	net   *rpc.MemNet
 	nodes []*testNode
 	conf  func(*Config)
 }
 
 func newCluster(t *testing.T, conf func(*Config), zones ...string) *testCluster {
-	c := &testCluster{t: t, net: raftnet.NewMemNet(1), conf: conf}
+	c := &testCluster{t: t, net: rpc.NewMemNet(1), conf: conf}
 	c.net.SetDelay(100*time.Microsecond, 500*time.Microsecond)
 	var addrs []string
 	for i, z := range zones {
@@ -121,7 +122,7 @@ func (n *testNode) start() error {
 	if err != nil {
 		return err
 	}
-	n.ep.SetIdentity(raftnet.Identity{ClusterID: res.Identity.ClusterID, Node: n.id, Boot: boot})
+	n.ep.SetIdentity(rpc.Identity{ClusterID: res.Identity.ClusterID, Node: n.id, Boot: boot})
 	if n.dir, err = cluster.OpenDirectory(n.local); err != nil {
 		return err
 	}
@@ -167,7 +168,7 @@ func (n *testNode) start() error {
 	st.Store(n.store)
 	n.sender, err = dist.New(dist.Config{Clock: clock, Self: n.id, Local: n.store, MetaSeed: n.store.MetaSeed, Alive: n.agent.Live,
 		Caller: dist.CallerFunc(func(ctx context.Context, to keys.NodeID, payload []byte) ([]byte, error) {
-			return n.ep.Call(ctx, to, raftnet.Data, raftnet.MethodKVBatch, payload)
+			return n.ep.Call(ctx, to, rpc.Data, rpc.MethodKVBatch, payload)
 		})})
 	if err != nil {
 		return err

@@ -14,6 +14,7 @@ import (
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 const (
@@ -224,7 +225,7 @@ func (m *merge) awaitApplied(ctx context.Context) error {
 	for i, rd := range m.r.Replicas {
 		if rd.Node != m.s.cfg.Node {
 			wg.Go(func() {
-				_, errs[i] = m.s.cfg.Network.Call(ctx, rd.Node, raftnet.Data, raftnet.MethodReplicaApplied, question)
+				_, errs[i] = m.s.cfg.Network.Call(ctx, rd.Node, rpc.Data, rpc.MethodReplicaApplied, question)
 			})
 		}
 	}
@@ -337,7 +338,7 @@ func (m *merge) awaitFrozen(ctx context.Context) error {
 				errs[i] = m.s.confirmFrozen(ctx, m.r.RangeID, rd.Replica, &m.freeze)
 				return
 			}
-			_, errs[i] = m.s.cfg.Network.Call(ctx, rd.Node, raftnet.Data, raftnet.MethodReplicaFrozen, encodeFrozenMsg(m.r.RangeID, rd.Replica, &m.freeze))
+			_, errs[i] = m.s.cfg.Network.Call(ctx, rd.Node, rpc.Data, rpc.MethodReplicaFrozen, encodeFrozenMsg(m.r.RangeID, rd.Replica, &m.freeze))
 		})
 	}
 	wg.Wait()

@@ -13,7 +13,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // A follower has the log and does not apply it. Nobody would be able to read or write the right side while it is
@@ -38,8 +38,8 @@ func TestNoFreezeForAReplicaThatDoesNotApply(t *testing.T) {
 					return answer(ctx, from, b)
 				}
 			}
-			o.ep.Handle(raftnet.MethodReplicaApplied, hold(&asked, o.store.onApplied))
-			o.ep.Handle(raftnet.MethodReplicaFrozen, hold(&frozen, o.store.onFrozen))
+			o.ep.Handle(rpc.MethodReplicaApplied, hold(&asked, o.store.onApplied))
+			o.ep.Handle(rpc.MethodReplicaFrozen, hold(&frozen, o.store.onFrozen))
 		}
 		_, err := sendOne[*kv.AdminSplitResponse](t.Context(), n.sender, &kv.AdminSplitRequest{SplitKey: tkey(5), MayMerge: true})
 		require.NoError(t, err)

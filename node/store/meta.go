@@ -9,25 +9,25 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/kv/dist"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // handle registers what other nodes ask of the store.
 func (s *Store) handle() {
 	n := s.cfg.Network
-	n.Handle(raftnet.MethodKVBatch, func(ctx context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
+	n.Handle(rpc.MethodKVBatch, func(ctx context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
 		return serve(ctx, s, payload), nil
 	})
-	n.Handle(raftnet.MethodReplicaCreate, s.onReplicaCreate)
-	n.Handle(raftnet.MethodReplicaRemove, s.onReplicaRemove)
-	n.Handle(raftnet.MethodReplicaDigest, s.onDigest)
-	n.Handle(raftnet.MethodReplicaQuarantine, s.onQuarantine)
-	n.Handle(raftnet.MethodReplicaFrozen, s.onFrozen)
-	n.Handle(raftnet.MethodReplicaApplied, s.onApplied)
-	n.Handle(raftnet.MethodKVRangeLookup, s.onMetaDesc)
-	n.Handle(raftnet.MethodStatus, s.onStatus)
-	n.Handle(raftnet.MethodReplicaClosed, s.onClosed)
-	n.Handle(raftnet.MethodReplicaTail, s.onTail)
+	n.Handle(rpc.MethodReplicaCreate, s.onReplicaCreate)
+	n.Handle(rpc.MethodReplicaRemove, s.onReplicaRemove)
+	n.Handle(rpc.MethodReplicaDigest, s.onDigest)
+	n.Handle(rpc.MethodReplicaQuarantine, s.onQuarantine)
+	n.Handle(rpc.MethodReplicaFrozen, s.onFrozen)
+	n.Handle(rpc.MethodReplicaApplied, s.onApplied)
+	n.Handle(rpc.MethodKVRangeLookup, s.onMetaDesc)
+	n.Handle(rpc.MethodStatus, s.onStatus)
+	n.Handle(rpc.MethodReplicaClosed, s.onClosed)
+	n.Handle(rpc.MethodReplicaTail, s.onTail)
 }
 
 const (
@@ -171,7 +171,7 @@ func (s *Store) spreadMeta() {
 				told = d.Generation
 				for _, node := range nodes {
 					if node != s.cfg.Node {
-						s.cfg.Network.Notify(node, raftnet.Control, raftnet.MethodKVRangeLookup, kv.EncodeRangeDescriptor(nil, &d))
+						s.cfg.Network.Notify(node, rpc.Control, rpc.MethodKVRangeLookup, kv.EncodeRangeDescriptor(nil, &d))
 					}
 				}
 			}
@@ -191,7 +191,7 @@ func (s *Store) spreadMeta() {
 func (s *Store) askMeta(node keys.NodeID) {
 	ctx, cancel := context.WithTimeout(s.ctx, 2*time.Second)
 	defer cancel()
-	b, err := s.cfg.Network.Call(ctx, node, raftnet.Control, raftnet.MethodKVRangeLookup, nil)
+	b, err := s.cfg.Network.Call(ctx, node, rpc.Control, rpc.MethodKVRangeLookup, nil)
 	if err != nil || len(b) == 0 {
 		return
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -133,7 +134,7 @@ func (s *Store) reportQuarantine(ctx context.Context, r *rep) error {
 	if d == nil || leader == 0 || leader == s.cfg.Node {
 		return nil
 	}
-	_, err := s.callReplica(ctx, leader, raftnet.MethodReplicaQuarantine, r.id, d)
+	_, err := s.callReplica(ctx, leader, rpc.MethodReplicaQuarantine, r.id, d)
 	return err
 }
 
@@ -205,7 +206,7 @@ func (s *Store) quarantineLost(ctx context.Context, r *rep) error {
 			continue
 		}
 		if s.cfg.Support.Live(rd.Node) {
-			_, err := s.callReplica(ctx, rd.Node, raftnet.MethodReplicaQuarantine, rd.Replica, &d)
+			_, err := s.callReplica(ctx, rd.Node, rpc.MethodReplicaQuarantine, rd.Replica, &d)
 			errs = append(errs, err)
 		}
 		if rd.Quarantine != kv.LostLog {

@@ -15,6 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/group"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -335,9 +336,9 @@ func TestIdleCost(t *testing.T) {
 		}
 		time.Sleep(30 * time.Second)
 		require.Len(t, c.nodes[0].store.Ranges(), 500)
-		var before [raftnet.MaxMethod + 1]int64
+		var before [rpc.MaxMethod + 1]int64
 		for m := range before {
-			before[m] = c.net.Sent(raftnet.Method(m))
+			before[m] = c.net.Sent(rpc.Method(m))
 		}
 		start := time.Now()
 		const window = 20 * time.Second
@@ -345,7 +346,7 @@ func TestIdleCost(t *testing.T) {
 		_ = start
 		var total int64
 		for m := range before {
-			if n := c.net.Sent(raftnet.Method(m)) - before[m]; n > 0 {
+			if n := c.net.Sent(rpc.Method(m)) - before[m]; n > 0 {
 				total += n
 				t.Logf("method %d: %.1f/s", m, float64(n)/window.Seconds())
 			}
@@ -390,14 +391,14 @@ func TestCandidateTellsVoterOfItsReplica(t *testing.T) {
 
 		late.restart()
 		deaf := func(context.Context, keys.NodeID, []byte) ([]byte, error) { return nil, errors.New("deaf") }
-		late.ep.Handle(raftnet.MethodReplicaCreate, deaf)
+		late.ep.Handle(rpc.MethodReplicaCreate, deaf)
 		require.Nil(t, late.store.get(right))
 		leftAt := func(n *testNode) uint64 { at, _ := n.store.get(2).info(); return at }
 		c.eventually(30*time.Second, func() bool {
 			return late.store.get(2).desc().Generation > 1 && leftAt(late) == leftAt(c.leaseholder(2))
 		})
 		c.leaseholder(right).kill()
-		late.ep.Handle(raftnet.MethodReplicaCreate, late.store.onReplicaCreate)
+		late.ep.Handle(rpc.MethodReplicaCreate, late.store.onReplicaCreate)
 		require.Nil(t, late.store.get(right), "it took the snapshot, not the split")
 
 		c.leaseholder(right)

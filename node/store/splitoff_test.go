@@ -15,6 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/group"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -72,7 +73,7 @@ func (c *testCluster) behind(l, f *testNode, before func(rt *kv.RangeDescriptor,
 	rd, ok := rt.desc().Replica(f.id)
 	require.True(t, ok)
 	before(rt.desc(), rd)
-	f.ep.Handle(raftnet.MethodSnapshotBegin, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
+	f.ep.Handle(rpc.MethodSnapshotBegin, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
 		return nil, errors.New("no copies now")
 	})
 	c.net.HealNode(f.id)
@@ -204,7 +205,7 @@ func TestSnapshotWhileAnEmptyReplicaIsRemoved(t *testing.T) {
 		}, "a", "b", "c")
 		spare := c.join("spare", "a")
 		removed := make(chan error, 1)
-		spare.ep.Handle(raftnet.MethodReplicaCreate, func(ctx context.Context, from keys.NodeID, b []byte) ([]byte, error) {
+		spare.ep.Handle(rpc.MethodReplicaCreate, func(ctx context.Context, from keys.NodeID, b []byte) ([]byte, error) {
 			answer, err := spare.store.onReplicaCreate(ctx, from, b)
 			if r := spare.store.get(2); r != nil && removing.CompareAndSwap(nil, r) {
 				go func() { removed <- spare.store.removeBlank(t.Context(), r) }()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 )
 
 // statusTimeout bounds how long the other nodes are waited for.
@@ -47,7 +47,7 @@ func (s *Store) statuses(ctx context.Context) map[keys.NodeID]status {
 		}
 		asked++
 		go func() {
-			b, err := s.cfg.Network.Call(ctx, n, raftnet.Control, raftnet.MethodStatus, nil)
+			b, err := s.cfg.Network.Call(ctx, n, rpc.Control, rpc.MethodStatus, nil)
 			if err != nil {
 				b = nil
 			}

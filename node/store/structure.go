@@ -15,6 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/recovery"
 	"github.com/atolldb/atoll/node/replica/group"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -102,7 +103,7 @@ func decodeLowest(b []byte) (keys.ReplicaID, error) {
 
 // createReplica asks a node to make a replica. It returns a spentError if the ID can't be had there.
 func (s *Store) createReplica(ctx context.Context, node keys.NodeID, id keys.ReplicaID, desc *kv.RangeDescriptor) error {
-	answer, err := s.callReplica(ctx, node, raftnet.MethodReplicaCreate, id, desc)
+	answer, err := s.callReplica(ctx, node, rpc.MethodReplicaCreate, id, desc)
 	if err != nil || len(answer) == 0 {
 		return err
 	}
@@ -258,8 +259,8 @@ func (s *Store) forget(r *rep) {
 }
 
 // callReplica sends a replica message to a node and returns its answer.
-func (s *Store) callReplica(ctx context.Context, node keys.NodeID, m raftnet.Method, id keys.ReplicaID, desc *kv.RangeDescriptor) ([]byte, error) {
+func (s *Store) callReplica(ctx context.Context, node keys.NodeID, m rpc.Method, id keys.ReplicaID, desc *kv.RangeDescriptor) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	return s.cfg.Network.Call(ctx, node, raftnet.Data, m, encodeReplicaMsg(id, desc))
+	return s.cfg.Network.Call(ctx, node, rpc.Data, m, encodeReplicaMsg(id, desc))
 }

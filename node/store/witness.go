@@ -12,6 +12,7 @@ import (
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/topology"
 )
 
@@ -290,7 +291,7 @@ func (s *Store) truncateWitness(ctx context.Context, r *rep) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	b, err := s.cfg.Network.Call(ctx, leader, raftnet.Data, raftnet.MethodReplicaTail, encodeTail(r.rangeID, r.id, r.saysDropped(&st)))
+	b, err := s.cfg.Network.Call(ctx, leader, rpc.Data, rpc.MethodReplicaTail, encodeTail(r.rangeID, r.id, r.saysDropped(&st)))
 	if err != nil {
 		return err
 	}

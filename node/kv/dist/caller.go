@@ -23,7 +23,7 @@ func (e *NotSentError) Error() string { return e.Err.Error() }
 func (e *NotSentError) Unwrap() error { return e.Err }
 
 // CallerFunc makes a Caller of a function that carries encoded batches, such as
-// raftnet.Network's Call.
+// rpc.Network's Call.
 type CallerFunc func(ctx context.Context, node keys.NodeID, payload []byte) ([]byte, error)
 
 // Call implements Caller.

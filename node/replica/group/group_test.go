@@ -15,8 +15,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -29,7 +29,7 @@ type testNode struct {
 	state *storage.StateEngine
 	log   *storage.LogEngine
 	trans *raft.InmemTransport
-	net   *raftnet.MemNode
+	net   *rpc.MemNode
 	recv  *Receiver
 	g     *Group
 
@@ -41,7 +41,7 @@ type testNode struct {
 
 type testCluster struct {
 	t     *testing.T
-	net   *raftnet.MemNet
+	net   *rpc.MemNet
 	nodes map[keys.NodeID]*testNode
 	desc  kv.RangeDescriptor
 	conf  func(*Config)
@@ -52,7 +52,7 @@ func newTestCluster(t *testing.T, voters int) *testCluster {
 }
 
 func newTestClusterWith(t *testing.T, voters int, conf func(*Config)) *testCluster {
-	c := &testCluster{t: t, conf: conf, net: raftnet.NewMemNet(1), nodes: map[keys.NodeID]*testNode{}}
+	c := &testCluster{t: t, conf: conf, net: rpc.NewMemNet(1), nodes: map[keys.NodeID]*testNode{}}
 	c.desc = kv.RangeDescriptor{RangeID: 7, Start: keys.Key("a"), End: keys.Key("z"), Generation: 1, NextReplicaID: keys.ReplicaID(voters + 1)}
 	for i := 1; i <= voters; i++ {
 		c.desc.Replicas = append(c.desc.Replicas, kv.ReplicaDescriptor{Node: keys.NodeID(i), Replica: keys.ReplicaID(i)})

@@ -17,7 +17,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/raftnet"
+	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -49,7 +49,7 @@ type Installed struct {
 
 // Sender sends snapshots of all of a node's ranges.
 type Sender struct {
-	net   raftnet.Network
+	net   rpc.Network
 	node  func(raft.ServerID) (keys.NodeID, bool)
 	slots *semaphore.Weighted
 	bytes func(int)
@@ -94,7 +94,7 @@ func (s *Sender) track(t *transfer) (done func()) {
 
 // NewSender returns a Sender. node finds a replica's node; sent is called with the bytes of
 // every chunk (it may wait, to pace the transfer, and may be nil).
-func NewSender(net raftnet.Network, node func(raft.ServerID) (keys.NodeID, bool), sent func(int)) *Sender {
+func NewSender(net rpc.Network, node func(raft.ServerID) (keys.NodeID, bool), sent func(int)) *Sender {
 	if sent == nil {
 		sent = func(int) {}
 	}
@@ -137,10 +137,10 @@ type transfer struct {
 	buf   []byte
 }
 
-func (t *transfer) call(ctx context.Context, m raftnet.Method, payload []byte) (*reply, error) {
+func (t *transfer) call(ctx context.Context, m rpc.Method, payload []byte) (*reply, error) {
 	ctx, cancel := context.WithTimeout(ctx, transferIdle)
 	defer cancel()
-	b, err := t.s.net.Call(ctx, t.node, raftnet.Bulk, m, payload)
+	b, err := t.s.net.Call(ctx, t.node, rpc.Bulk, m, payload)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (t *transfer) call(ctx context.Context, m raftnet.Method, payload []byte) (
 
 func (t *transfer) run(ctx context.Context) (*reply, error) {
 	begin := &beginMsg{id: t.id, rangeID: t.o.Range, to: t.o.To, raftTerm: t.o.RaftTerm, pos: t.o.State.Applied, desc: t.o.State.Desc, witness: t.o.Witness}
-	r, err := t.call(ctx, raftnet.MethodSnapshotBegin, begin.encode())
+	r, err := t.call(ctx, rpc.MethodSnapshotBegin, begin.encode())
 	if err != nil || !r.send {
 		return r, err
 	}
@@ -159,7 +159,7 @@ func (t *transfer) run(ctx context.Context) (*reply, error) {
 	}
 	for _, sp := range spans {
 		if err := t.span(ctx, sp); err != nil {
-			t.s.net.Notify(t.node, raftnet.Bulk, raftnet.MethodSnapshotAbort, (&endMsg{id: t.id}).encode())
+			t.s.net.Notify(t.node, rpc.Bulk, rpc.MethodSnapshotAbort, (&endMsg{id: t.id}).encode())
 			return nil, err
 		}
 	}
@@ -167,7 +167,7 @@ func (t *transfer) run(ctx context.Context) (*reply, error) {
 		return nil, err
 	}
 	end := &endMsg{id: t.id, chunks: t.seq, pairs: t.pairs, crc: t.crc}
-	return t.call(ctx, raftnet.MethodSnapshotEnd, end.encode())
+	return t.call(ctx, rpc.MethodSnapshotEnd, end.encode())
 }
 
 func (t *transfer) span(ctx context.Context, sp keys.Span) error {
@@ -197,7 +197,7 @@ func (t *transfer) flush(ctx context.Context) error {
 	}
 	t.crc = crc32.Update(t.crc, castagnoli, t.buf)
 	c := &chunkMsg{id: t.id, seq: t.seq, data: t.buf, crc: crc32.Checksum(t.buf, castagnoli)}
-	if _, err := t.call(ctx, raftnet.MethodSnapshotChunk, c.encode()); err != nil {
+	if _, err := t.call(ctx, rpc.MethodSnapshotChunk, c.encode()); err != nil {
 		return err
 	}
 	t.s.bytes(len(t.buf))
@@ -259,15 +259,15 @@ type incoming struct {
 
 // NewReceiver returns a Receiver and registers its handlers. received is called with the bytes of every
 // chunk before it is answered (it may wait, to pace the transfer, and may be nil).
-func NewReceiver(net raftnet.Network, state *storage.StateEngine, host Host, received func(int)) *Receiver {
+func NewReceiver(net rpc.Network, state *storage.StateEngine, host Host, received func(int)) *Receiver {
 	if received == nil {
 		received = func(int) {}
 	}
 	r := &Receiver{state: state, host: host, slots: semaphore.NewWeighted(maxTransfers), bytes: received, installing: storage.NewLock(), in: map[snapshotID]*incoming{}}
-	net.Handle(raftnet.MethodSnapshotBegin, r.begin)
-	net.Handle(raftnet.MethodSnapshotChunk, r.chunk)
-	net.Handle(raftnet.MethodSnapshotEnd, r.end)
-	net.Handle(raftnet.MethodSnapshotAbort, r.abort)
+	net.Handle(rpc.MethodSnapshotBegin, r.begin)
+	net.Handle(rpc.MethodSnapshotChunk, r.chunk)
+	net.Handle(rpc.MethodSnapshotEnd, r.end)
+	net.Handle(rpc.MethodSnapshotAbort, r.abort)
 	return r
 }
 
@@ -327,7 +327,7 @@ func (r *Receiver) begin(ctx context.Context, _ keys.NodeID, payload []byte) ([]
 	r.mu.Unlock()
 	if closed {
 		r.drop(in)
-		return nil, raftnet.ErrClosed
+		return nil, rpc.ErrClosed
 	}
 	return (&reply{term: term, send: true}).encode(), nil
 }

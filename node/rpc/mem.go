@@ -1,4 +1,4 @@
-package raftnet
+package rpc
 
 import (
 	"context"
@@ -554,7 +554,7 @@ func (e *MemNode) Close() error {
 
 func checkSize(payload []byte) error {
 	if len(payload) > MaxPayload {
-		return fmt.Errorf("raftnet: a payload of %d bytes exceeds the limit of %d; send it in pieces", len(payload), MaxPayload)
+		return fmt.Errorf("rpc: a payload of %d bytes exceeds the limit of %d; send it in pieces", len(payload), MaxPayload)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package raftnet
+package rpc
 
 import (
 	"context"
@@ -103,10 +103,10 @@ func (c *TCPConfig) EnsureDefaults() {
 func (c *TCPConfig) Validate() error {
 	var errs []error
 	if c.Listen == "" && c.Listener == nil {
-		errs = append(errs, errors.New("raftnet: Listen is empty; name an address such as 127.0.0.1:0"))
+		errs = append(errs, errors.New("rpc: Listen is empty; name an address such as 127.0.0.1:0"))
 	}
 	if (c.ServerTLS == nil) != (c.ClientTLS == nil) {
-		errs = append(errs, errors.New("raftnet: ServerTLS and ClientTLS must be set both or not at all"))
+		errs = append(errs, errors.New("rpc: ServerTLS and ClientTLS must be set both or not at all"))
 	}
 	for _, d := range []struct {
 		name   string
@@ -116,14 +116,14 @@ func (c *TCPConfig) Validate() error {
 		{"MaxBackoff", c.MaxBackoff, c.MinBackoff}, {"IdleTimeout", c.IdleTimeout, 30 * time.Millisecond}, {"LazyDelay", c.LazyDelay, 0},
 	} {
 		if d.v < d.min {
-			errs = append(errs, fmt.Errorf("raftnet: %s is %v, the minimum is %v", d.name, d.v, d.min))
+			errs = append(errs, fmt.Errorf("rpc: %s is %v, the minimum is %v", d.name, d.v, d.min))
 		}
 	}
 	if c.MaxQueueBytes < 1<<20 {
-		errs = append(errs, fmt.Errorf("raftnet: MaxQueueBytes is %d, the minimum is %d", c.MaxQueueBytes, 1<<20))
+		errs = append(errs, fmt.Errorf("rpc: MaxQueueBytes is %d, the minimum is %d", c.MaxQueueBytes, 1<<20))
 	}
 	if c.MaxConns < 1 {
-		errs = append(errs, fmt.Errorf("raftnet: MaxConns is %d, the minimum is 1", c.MaxConns))
+		errs = append(errs, fmt.Errorf("rpc: MaxConns is %d, the minimum is 1", c.MaxConns))
 	}
 	return errors.Join(errs...)
 }
@@ -213,7 +213,7 @@ func ListenTCP(cfg TCPConfig) (*TCP, error) {
 	if ln == nil {
 		var err error
 		if ln, err = net.Listen("tcp", cfg.Listen); err != nil {
-			return nil, fmt.Errorf("raftnet: can't listen on %s: %w", cfg.Listen, err)
+			return nil, fmt.Errorf("rpc: can't listen on %s: %w", cfg.Listen, err)
 		}
 	}
 	var nb [8]byte

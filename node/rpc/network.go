@@ -1,4 +1,4 @@
-package raftnet
+package rpc
 
 import (
 	"context"
@@ -65,11 +65,11 @@ type Identity struct {
 
 var (
 	// ErrClosed is returned once the Network is closed.
-	ErrClosed = errors.New("raftnet: the network is closed")
+	ErrClosed = errors.New("rpc: the network is closed")
 	// ErrUnreachable marks failures in which the message was certainly not delivered.
-	ErrUnreachable = errors.New("raftnet: the node can't be reached; the message was not sent")
+	ErrUnreachable = errors.New("rpc: the node can't be reached; the message was not sent")
 	// ErrConnLost marks failures in which the message may have been delivered.
-	ErrConnLost = errors.New("raftnet: the connection was lost; whether the message arrived is unknown")
+	ErrConnLost = errors.New("rpc: the connection was lost; whether the message arrived is unknown")
 )
 
 // NotSent reports whether err, from Call, means that the message never reached the
@@ -104,8 +104,8 @@ type RemoteError struct {
 
 func (e *RemoteError) Error() string { return e.Msg }
 
-// remoteErrorf makes a RemoteError.
-func remoteErrorf(code uint32, format string, args ...any) *RemoteError {
+// RemoteErrorf makes a RemoteError.
+func RemoteErrorf(code uint32, format string, args ...any) *RemoteError {
 	return &RemoteError{Code: code, Msg: fmt.Sprintf(format, args...)}
 }
 
@@ -142,7 +142,7 @@ func (m *mux) HandleInline(method Method, h InlineHandler) { m.set(method, &muxE
 
 func (m *mux) set(method Method, e *muxEntry) {
 	if method > MaxMethod {
-		panic(fmt.Sprintf("raftnet: method %d is beyond MaxMethod %d", method, MaxMethod))
+		panic(fmt.Sprintf("rpc: method %d is beyond MaxMethod %d", method, MaxMethod))
 	}
 	m.table[method].Store(e)
 }
@@ -156,14 +156,14 @@ func (m *mux) dispatch(newCtx func() (context.Context, context.CancelFunc), from
 	}
 	switch {
 	case e == nil:
-		reply.Reply(nil, remoteErrorf(CodeNoHandler, "raftnet: no handler for method %d; the node may still be starting or run an older version", method))
+		reply.Reply(nil, RemoteErrorf(CodeNoHandler, "rpc: no handler for method %d; the node may still be starting or run an older version", method))
 	case from == 0 && !method.anonymous():
-		reply.Reply(nil, remoteErrorf(CodeNotIdentified, "raftnet: method %d needs a caller with a node ID; join the cluster first", method))
+		reply.Reply(nil, RemoteErrorf(CodeNotIdentified, "rpc: method %d needs a caller with a node ID; join the cluster first", method))
 	case e.inline != nil:
 		e.inline(from, payload, reply)
 	case m.running.Add(1) > maxHandlers:
 		m.running.Add(-1)
-		reply.Reply(nil, remoteErrorf(CodeOverloaded, "raftnet: %d requests are already running on this node (the limit); retry later", maxHandlers))
+		reply.Reply(nil, RemoteErrorf(CodeOverloaded, "rpc: %d requests are already running on this node (the limit); retry later", maxHandlers))
 	default:
 		ctx, cancel := newCtx()
 		go func() {

@@ -1,8 +1,8 @@
-package raftnet
+package rpc
 
 import "errors"
 
-var errIsolated = errors.New("raftnet: this node is isolated by fault injection")
+var errIsolated = errors.New("rpc: this node is isolated by fault injection")
 
 // Isolate cuts the node off from all others, both ways, as a network does that drops every
 // packet: nothing is refused, nothing arrives. Demos and tests call it. Healing closes the

@@ -1,4 +1,4 @@
-package raftnet
+package rpc
 
 import (
 	"bufio"
@@ -73,7 +73,7 @@ func readFrame(r *bufio.Reader, f *frame) error {
 	n := int(binary.LittleEndian.Uint32(head))
 	sum := binary.LittleEndian.Uint32(head[4:])
 	if n < frameFixed || n > maxFrame {
-		return fmt.Errorf("raftnet: a frame of %d bytes is outside [%d, %d]; the stream is corrupt or not Atoll's", n, frameFixed, maxFrame)
+		return fmt.Errorf("rpc: a frame of %d bytes is outside [%d, %d]; the stream is corrupt or not Atoll's", n, frameFixed, maxFrame)
 	}
 	if _, err := r.Discard(frameHead); err != nil {
 		return err
@@ -83,7 +83,7 @@ func readFrame(r *bufio.Reader, f *frame) error {
 		return err
 	}
 	if got := crc32.Checksum(b, castagnoli); got != sum {
-		return fmt.Errorf("raftnet: a frame of %d bytes has checksum %08x, its header says %08x; the connection is closed", n, got, sum)
+		return fmt.Errorf("rpc: a frame of %d bytes has checksum %08x, its header says %08x; the connection is closed", n, got, sum)
 	}
 	f.kind, f.flags = b[0], b[1]
 	f.method = Method(binary.LittleEndian.Uint16(b[2:]))
@@ -162,7 +162,7 @@ func appendHello(b []byte, h *hello) []byte {
 
 func decodeHello(b []byte) (hello, error) {
 	var h hello
-	err := eachField(b, func(n wire.Number, v uint64, s []byte) error {
+	err := wire.Fields(b, errDamaged, func(n wire.Number, v uint64, s []byte) error {
 		switch n {
 		case 1:
 			h.minProto = v
@@ -196,13 +196,7 @@ func decodeHello(b []byte) (hello, error) {
 	return h, err
 }
 
-// eachField calls f for every varint and bytes field of a protobuf message; fields of
-// other types are skipped.
-func eachField(b []byte, f func(n wire.Number, v uint64, s []byte) error) error {
-	return wire.Fields(b, errDamaged, f)
-}
-
-var errDamaged = errors.New("raftnet: message is damaged")
+var errDamaged = errors.New("rpc: message is damaged")
 
 // writeHello sends magic, handshake version, length, CRC and body.
 func writeHello(w io.Writer, h *hello) error {
@@ -220,18 +214,18 @@ func readHello(r io.Reader) (hello, error) {
 		return hello{}, err
 	}
 	if [4]byte(head[:4]) != handshakeMagic || head[4] != handshakeVers {
-		return hello{}, fmt.Errorf("raftnet: the other side starts with %q, which is no Atoll node (or one with and one without TLS, or another handshake version)", head[:5])
+		return hello{}, fmt.Errorf("rpc: the other side starts with %q, which is no Atoll node (or one with and one without TLS, or another handshake version)", head[:5])
 	}
 	n := binary.LittleEndian.Uint32(head[5:])
 	if n > handshakeMax {
-		return hello{}, fmt.Errorf("raftnet: a handshake of %d bytes exceeds the limit of %d", n, handshakeMax)
+		return hello{}, fmt.Errorf("rpc: a handshake of %d bytes exceeds the limit of %d", n, handshakeMax)
 	}
 	body := make([]byte, n)
 	if _, err := io.ReadFull(r, body); err != nil {
 		return hello{}, err
 	}
 	if crc32.Checksum(body, castagnoli) != binary.LittleEndian.Uint32(head[9:]) {
-		return hello{}, fmt.Errorf("raftnet: the handshake's checksum is wrong")
+		return hello{}, fmt.Errorf("rpc: the handshake's checksum is wrong")
 	}
 	return decodeHello(body)
 }

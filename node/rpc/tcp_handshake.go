@@ -1,4 +1,4 @@
-package raftnet
+package rpc
 
 import (
 	"bufio"
@@ -181,7 +181,7 @@ func checkBoot(boots BootRegistry, id Identity, nonce uint64) (seen uint64, fres
 		return 0, false, fmt.Errorf("%w: the store of n%d has forgotten the end of its last run (an older copy or a snapshot was put back)", errStaleBoot, id.Node)
 	}
 	if err := boots.Record(id.Node, id.Boot, nonce); err != nil {
-		return 0, false, fmt.Errorf("raftnet: can't record boot counter %d of n%d: %w", id.Boot, id.Node, err)
+		return 0, false, fmt.Errorf("rpc: can't record boot counter %d of n%d: %w", id.Boot, id.Node, err)
 	}
 	return 0, true, nil
 }
@@ -342,7 +342,7 @@ func (t *TCP) judge(h *hello, me Identity) (uint64, error) {
 	case h.id.Node == me.Node && (h.id.Boot != me.Boot || h.nonce != t.nonce):
 		// Two processes with one identity. The later one wins, the earlier one stops.
 		if h.id.Boot > me.Boot {
-			t.endIdentity(fmt.Errorf("raftnet: another process uses n%d's identity with boot counter %d (this one has %d)", me.Node, h.id.Boot, me.Boot), true)
+			t.endIdentity(fmt.Errorf("rpc: another process uses n%d's identity with boot counter %d (this one has %d)", me.Node, h.id.Boot, me.Boot), true)
 			return rejectBusy, fmt.Errorf("n%d still runs with boot counter %d; it stops", me.Node, me.Boot)
 		}
 		return rejectStaleBoot, fmt.Errorf("n%d runs already with boot counter %d", me.Node, me.Boot)
@@ -441,12 +441,12 @@ func newTCPMetrics(reg prometheus.Registerer) *tcpMetrics {
 		return c
 	}
 	return &tcpMetrics{
-		framesIn:  vec("atoll_raftnet_frames_received_total", "Frames received from other nodes."),
-		framesOut: vec("atoll_raftnet_frames_sent_total", "Frames sent to other nodes."),
-		bytesIn:   vec("atoll_raftnet_received_bytes_total", "Bytes received from other nodes."),
-		bytesOut:  vec("atoll_raftnet_sent_bytes_total", "Bytes sent to other nodes."),
-		writes:    vec("atoll_raftnet_writes_total", "Writes that carried the frames; frames over writes is how well they combine."),
-		connects:  one("atoll_raftnet_connects_total", "Connections made to other nodes."),
-		refused:   one("atoll_raftnet_refused_connections_total", "Connections that this node refused."),
+		framesIn:  vec("atoll_rpc_frames_received_total", "Frames received from other nodes."),
+		framesOut: vec("atoll_rpc_frames_sent_total", "Frames sent to other nodes."),
+		bytesIn:   vec("atoll_rpc_received_bytes_total", "Bytes received from other nodes."),
+		bytesOut:  vec("atoll_rpc_sent_bytes_total", "Bytes sent to other nodes."),
+		writes:    vec("atoll_rpc_writes_total", "Writes that carried the frames; frames over writes is how well they combine."),
+		connects:  one("atoll_rpc_connects_total", "Connections made to other nodes."),
+		refused:   one("atoll_rpc_refused_connections_total", "Connections that this node refused."),
 	}
 }
