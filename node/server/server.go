@@ -33,9 +33,6 @@ import (
 	"github.com/atolldb/atoll/node/store"
 )
 
-// Version is what the node says of itself.
-const Version = "dev"
-
 // Server is a whole node: Node, SQL and HTTP.
 type Server struct {
 	cfg     Config
@@ -200,7 +197,7 @@ func (s *Server) nodeConfig() host.Config {
 		Dir: c.StoreDir, CacheBytes: c.CacheBytes, Listen: s.listen, Join: c.Join,
 		Self:  cluster.NodeInfo{Addr: c.Advertise, SQLAddr: c.SQLAdvertise, HTTPAddr: c.HTTPAdvertise, Region: c.Region, Zone: c.Zone, Attributes: strings.Join(c.Attributes, ",")},
 		Clock: hlc.NewClock(time.Now, c.MaxOffset), Time: hlc.SystemTime(), Support: c.Support,
-		Version:    Version,
+		Version:    Version(),
 		AwaitRules: true, // they come from the catalog
 		OldestRead: s.oldestRead, Pushdown: filters{},
 		Tune: func(sc *store.Config) {

@@ -10,10 +10,9 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
-)
 
-// version is set at link time by releases.
-var version = "dev"
+	"github.com/atolldb/atoll/node/server"
+)
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -55,7 +54,7 @@ func rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "atoll",
 		Short:         "Atoll is a distributed SQL database that survives the loss of a zone",
-		Version:       version,
+		Version:       server.Version(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		// A command without a verb shows what there is; a wrong verb is a usage error.

@@ -56,7 +56,7 @@ func command() *cobra.Command {
 				o.Labels[k] = v
 			}
 			o.Dirs = dirs
-			describeSource(ctx, &o)
+			inGit := describeSource(ctx, &o)
 			if o.Binary == "" {
 				dir, err := os.MkdirTemp("", "atoll-image-")
 				if err != nil {
@@ -64,7 +64,7 @@ func command() *cobra.Command {
 				}
 				defer os.RemoveAll(dir)
 				o.Binary = filepath.Join(dir, filepath.Base(pkg))
-				if err := link(ctx, pkg, arch, o.Binary); err != nil {
+				if err := link(ctx, pkg, arch, o.Binary, inGit); err != nil {
 					return err
 				}
 			}
@@ -95,23 +95,24 @@ func command() *cobra.Command {
 }
 
 // describeSource takes the image's time and revision from git, so that one commit gives one image.
-// Outside a repository the time is 1970.
-func describeSource(ctx context.Context, o *image.Options) {
+// Outside a repository the time is 1970, and the result is false.
+func describeSource(ctx context.Context, o *image.Options) bool {
 	o.Created = time.Unix(0, 0)
 	out, err := exec.CommandContext(ctx, "git", "log", "-1", "--format=%ct %H").Output()
 	var seconds int64
 	var revision string
 	if n, serr := fmt.Sscan(string(out), &seconds, &revision); err != nil || serr != nil || n != 2 {
-		return
+		return false
 	}
 	o.Created = time.Unix(seconds, 0)
 	if _, ok := o.Labels["org.opencontainers.image.revision"]; !ok {
 		o.Labels["org.opencontainers.image.revision"] = revision
 	}
+	return true
 }
 
-// link builds a package statically, C parts included.
-func link(ctx context.Context, pkg, arch, out string) error {
+// link builds a package statically, C parts included. With inGit, the binary knows its commit.
+func link(ctx context.Context, pkg, arch, out string, inGit bool) error {
 	env := append(os.Environ(), "CGO_ENABLED=1", "GOOS=linux", "GOARCH="+arch)
 	if arch != runtime.GOARCH || runtime.GOOS != "linux" {
 		cross, ok := crossCompilers[arch]
@@ -123,7 +124,7 @@ func link(ctx context.Context, pkg, arch, out string) error {
 		}
 		env = append(env, "CC="+cross.cc)
 	}
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false", "-tags", "netgo,osusergo",
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", fmt.Sprint("-buildvcs=", inGit), "-tags", "netgo,osusergo",
 		"-ldflags", "-s -w -linkmode external -extldflags -static", "-o", out, pkg)
 	cmd.Env = env
 	cmd.Stderr = os.Stderr
