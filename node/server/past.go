@@ -9,7 +9,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/session"
-	"github.com/atolldb/atoll/node/store"
+	"github.com/atolldb/atoll/node/store/closedts"
 )
 
 // pastReads says what replicas without the lease can answer. It implements session.PastReads.
@@ -23,7 +23,7 @@ func (p pastReads) FollowerLag(tables []keys.Key) time.Duration {
 	for _, k := range tables {
 		fresh = fresh && p.n.Store.FollowerReads(k)
 	}
-	return store.FollowerLag(fresh)
+	return closedts.FollowerLag(fresh)
 }
 
 // maxFreshest bounds the ranges that are asked how fresh they are for one statement.

@@ -15,55 +15,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/store/closedts"
 )
-
-func at(n int64) hlc.Timestamp { return hlc.Timestamp{WallNanos: n} }
-
-// A promise counts once what it rests on is applied; it never goes back (S24).
-func TestClosedReads(t *testing.T) {
-	var c closedReads
-	require.Zero(t, c.upTo(100))
-	c.learn(promise{at(10), 5}, 4)
-	require.Zero(t, c.upTo(4))
-	require.Equal(t, at(10), c.upTo(5))
-	c.learn(promise{at(20), 6}, 5)
-	c.learn(promise{at(30), 7}, 5)
-	c.learn(promise{at(40), 9}, 5)
-	c.learn(promise{at(35), 8}, 5) // late
-	require.Equal(t, at(10), c.upTo(5))
-	require.Equal(t, at(20), c.upTo(8), "30 was dropped for 40, which is not applied")
-	c.learn(promise{at(38), 8}, 8)
-	require.Equal(t, at(38), c.upTo(8))
-	require.Equal(t, at(40), c.upTo(9))
-	c.learn(promise{at(15), 3}, 9)
-	require.Equal(t, at(40), c.upTo(9))
-}
-
-func TestClosedMessage(t *testing.T) {
-	target := hlc.Timestamp{WallNanos: 1e18, Logical: 3}
-	list := []closedEntry{{2, promise{target, 77}}, {9, promise{target.Prev(), 1 << 40}}, {10, promise{hlc.Timestamp{WallNanos: 5, Logical: 9}, 0}}}
-	b := encodeClosed(target, list)
-	got, err := decodeClosed(b)
-	require.NoError(t, err)
-	require.Equal(t, list, got)
-	for n := range b {
-		_, err := decodeClosed(b[:n])
-		require.Error(t, err, "%d of %d bytes", n, len(b))
-	}
-}
-
-func FuzzDecodeClosed(f *testing.F) {
-	f.Add(encodeClosed(at(5), []closedEntry{{2, promise{at(4), 77}}}))
-	f.Fuzz(func(t *testing.T, b []byte) {
-		list, err := decodeClosed(b)
-		if err != nil {
-			return
-		}
-		for i := range list {
-			require.GreaterOrEqual(t, list[i].ts.WallNanos, int64(0))
-		}
-	})
-}
 
 // readPast reads a key at a timestamp from a node's own replica.
 func (n *testNode) readPast(ctx context.Context, id keys.RangeID, k keys.Key, ts hlc.Timestamp) (*kv.GetResponse, error) {
@@ -103,7 +56,7 @@ func TestFollowersReadThePast(t *testing.T) {
 			_, err := n.readPast(ctx, id, tkey(1), then)
 			require.ErrorAs(t, err, new(*kv.NotLeaseholderError), "not closed yet")
 		}
-		time.Sleep(FollowerLag(false))
+		time.Sleep(closedts.FollowerLag(false))
 		for _, n := range c.followers(id) {
 			got, err := n.readPast(ctx, id, tkey(1), then)
 			require.NoError(t, err)
@@ -120,7 +73,7 @@ func TestFollowersReadThePast(t *testing.T) {
 		_, err := client.sender.Send(ctx, &kv.BatchRequest{Header: kv.Header{Txn: txn}, Requests: []kv.Request{&kv.PutRequest{Key: tkey(2), Value: []byte("perhaps"), Seq: 1}}})
 		require.NoError(t, err)
 		over := txn.WriteTimestamp.Next()
-		time.Sleep(FollowerLag(false))
+		time.Sleep(closedts.FollowerLag(false))
 		f := c.followers(id)
 		_, err = f[0].readPast(ctx, id, tkey(2), over)
 		require.ErrorContains(t, err, "an intent lies at or below")
@@ -168,7 +121,7 @@ func TestFollowersAreFresh(t *testing.T) {
 		watch := func(during string) {
 			for range 200 {
 				time.Sleep(17 * time.Millisecond)
-				require.Less(t, reader.store.staleness(true), FollowerLag(true), during)
+				require.Less(t, reader.store.staleness(true), closedts.FollowerLag(true), during)
 			}
 		}
 		require.NotZero(t, reader.store.staleness(true))
@@ -183,8 +136,8 @@ func TestFollowersAreFresh(t *testing.T) {
 		reader.store.SetRules(m)
 		c.eventually(2*time.Second, func() bool { return reader.store.staleness(true) != 0 })
 		watch("after a restart")
-		require.Less(t, reader.store.staleness(false), FollowerLag(false))
-		_, err := reader.readPast(t.Context(), near, tkey(11), reader.store.cfg.Clock.Now().Add(-FollowerLag(true)))
+		require.Less(t, reader.store.staleness(false), closedts.FollowerLag(false))
+		_, err := reader.readPast(t.Context(), near, tkey(11), reader.store.cfg.Clock.Now().Add(-closedts.FollowerLag(true)))
 		require.NoError(t, err)
 		c.close()
 	})

@@ -18,6 +18,7 @@ import (
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/rpc"
+	"github.com/atolldb/atoll/node/store/closedts"
 )
 
 // Config is what a store is made of.
@@ -149,7 +150,7 @@ func (c *Config) ensureDefaults() {
 	def(&c.UnknownReadAge, time.Minute)
 	def(&c.ReserveBytes, 256<<20)
 	def(&c.Voters, 3)
-	def(&c.ClosedLag, closedLag)
+	def(&c.ClosedLag, closedts.DefaultLag)
 	def(&c.DeadAfter, time.Minute)
 	def(&c.ZoneDeadAfter, max(30*time.Minute, c.DeadAfter))
 	def(&c.VolumeGoneAfter, time.Second)

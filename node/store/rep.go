@@ -19,6 +19,7 @@ import (
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
 	"github.com/atolldb/atoll/node/storage"
+	"github.com/atolldb/atoll/node/store/closedts"
 	"github.com/atolldb/atoll/policies"
 )
 
@@ -89,12 +90,12 @@ type rep struct {
 	atRisk     atomic.Bool  // a witness had to drop what only one failure domain has (S22)
 	size       atomic.Int64 // as last measured
 	load       load
-	hotSaid    time.Time    // when a hot spot was mentioned; whoever is busy with the range owns it
-	leaseAsked time.Time    // when the next range's lease was asked for; as hotSaid
-	wantedAt   atomic.Int64 // when the boundary at its start was still needed, Unix nanoseconds
-	metaGen    atomic.Int64 // generation that the meta record is known to have
-	follows    closedReads  // what it may serve without the lease (S24)
-	gone       sync.Map     // keys.ReplicaID: members that their node has removed for good (S18)
+	hotSaid    time.Time        // when a hot spot was mentioned; whoever is busy with the range owns it
+	leaseAsked time.Time        // when the next range's lease was asked for; as hotSaid
+	wantedAt   atomic.Int64     // when the boundary at its start was still needed, Unix nanoseconds
+	metaGen    atomic.Int64     // generation that the meta record is known to have
+	follows    closedts.Tracker // what it may serve without the lease (S24)
+	gone       sync.Map         // keys.ReplicaID: members that their node has removed for good (S18)
 	// mergeFailed says until when no merge with the next range is tried, after one that failed; as hotSaid.
 	mergeFailed struct {
 		until time.Time

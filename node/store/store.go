@@ -274,7 +274,7 @@ func (s *Store) Start(sender kv.Sender) {
 	s.spawn(s.maintain)
 	s.spawn(s.spreadMeta)
 	s.spawn(s.compareRanges)
-	s.spawn(s.closeTimestamps)
+	s.spawn(s.publishClosed)
 }
 
 // Close stops everything. The engines stay open. The router may be closed before or after.
