@@ -65,11 +65,11 @@ type Config struct {
 	// MaxTxnAge is up to which age open transactions keep the versions that they read from being
 	// collected. Default 4 hours.
 	MaxTxnAge time.Duration
-	// PileupAge is how old a version must be to be collected early; PileupVersions from how
-	// many versions on a key is piled up; UnknownReadAge what a node that does not know its
+	// HotKeyAge is how old a version must be to be collected early; HotKeyVersions from how
+	// many versions on a key is hot; UnknownReadAge what a node that does not know its
 	// transactions counts with, and for how long the last answer of a silent one holds. Defaults 15 s, 64, 1 minute.
-	PileupAge      time.Duration
-	PileupVersions int
+	HotKeyAge      time.Duration
+	HotKeyVersions int
 	UnknownReadAge time.Duration
 	// DiskFull reports whether another node has said that its disk is nearly full. nil: none has.
 	DiskFull func(keys.NodeID) bool
@@ -145,8 +145,8 @@ func (c *Config) ensureDefaults() {
 	def(&c.MergeEvery, time.Second)
 	def(&c.GCTTL, 10*time.Minute)
 	def(&c.MaxTxnAge, 4*time.Hour)
-	def(&c.PileupAge, 15*time.Second)
-	def(&c.PileupVersions, 64)
+	def(&c.HotKeyAge, 15*time.Second)
+	def(&c.HotKeyVersions, 64)
 	def(&c.UnknownReadAge, time.Minute)
 	def(&c.ReserveBytes, 256<<20)
 	def(&c.Voters, 3)

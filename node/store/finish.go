@@ -8,6 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/replica"
+	"github.com/atolldb/atoll/node/store/gc"
 )
 
 const (
@@ -31,6 +32,9 @@ type finishing struct {
 // finishSoon starts a search for abandoned transactions in a range if it is due and one may run.
 func (s *Store) finishSoon(r *rep, now time.Time, commands int64) {
 	f := &r.finishing
+	if r.q.lastTxns.IsZero() {
+		r.q.lastTxns = now
+	}
 	if now.Sub(r.q.lastTxns) <= max(txnsEvery, time.Duration(f.pause.Load())) || f.clean.Load() == commands+1 ||
 		s.finishers.Load() >= finishers || !f.running.CompareAndSwap(false, true) {
 		return
@@ -73,14 +77,14 @@ func (s *Store) finishTxns(ctx context.Context, r *rep) (left bool, err error) {
 		{keys.AddressedLocalSpan(d.Start, d.End), rr.CleanupRecords},
 	} {
 		for rest := &kind.span; rest != nil; {
-			c, cerr := kind.cleanup(ctx, *rest, gcBatch)
+			c, cerr := kind.cleanup(ctx, *rest, gc.Batch)
 			s.metrics.abandoned.Add(float64(c.Finished))
 			left, rest = left || c.Seen > 0, c.Rest
 			if cerr != nil {
 				err = errors.Join(err, cerr)
 				break
 			}
-			if ctx.Err() != nil || rest != nil && !s.sleep(gcPause) {
+			if ctx.Err() != nil || rest != nil && !s.sleep(gc.Pause) {
 				return true, errors.Join(err, ctx.Err())
 			}
 		}

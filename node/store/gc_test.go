@@ -14,6 +14,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/mvcc"
 	"github.com/atolldb/atoll/node/storage"
+	"github.com/atolldb/atoll/node/store/gc"
 	"github.com/atolldb/atoll/node/txn"
 )
 
@@ -57,7 +58,7 @@ func TestAbandonedTransactionsAreFinished(t *testing.T) {
 		intents, records := leftovers(t, l, 2)
 		require.Equal(t, 51, records)
 		mine := intents - 50
-		require.Greater(t, mine, gcBatch)
+		require.Greater(t, mine, gc.Batch)
 
 		time.Sleep(2*txnsEvery + time.Minute)
 		intents, records = leftovers(t, c.leaseholder(2), 2)
@@ -108,7 +109,7 @@ func TestOpenTransactionsKeepVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var open atomic.Pointer[hlc.Timestamp] // on one of the nodes
 		c := newCluster(t, func(cfg *Config) {
-			cfg.GCTTL, cfg.MaxTxnAge, cfg.PileupAge = 20*time.Second, 10*time.Minute, 5*time.Second
+			cfg.GCTTL, cfg.MaxTxnAge, cfg.HotKeyAge = 20*time.Second, 10*time.Minute, 5*time.Second
 			node, clock := cfg.Node, cfg.Clock
 			cfg.OldestRead = func() hlc.Timestamp {
 				if ts := open.Load(); ts != nil && node == 3 {

@@ -256,6 +256,7 @@ func (s *Store) jobs(r *rep, now time.Time, planned map[keys.RangeID]due) []job 
 		jobs = append(jobs, job{"split by load", s.splitByLoad})
 	}
 	jobs = append(jobs, s.mergeJobs(r, d, now)...)
+	s.finishSoon(r, now, commands)
 	return append(jobs, s.gcJobs(r, now, commands)...)
 }
 

@@ -13,7 +13,7 @@ type metrics struct {
 	all []prometheus.Collector
 
 	splits, removals, changes, transfers, repairs, metaWrites, truncations, flushes, failures prometheus.Counter
-	collected, pileups, abandoned, mismatches                                                 prometheus.Counter
+	collected, hotKeys, abandoned, mismatches                                                 prometheus.Counter
 	comparisons, digestBytes, quarantines, loadSplits, hotSpots, forcedTails, recovered       prometheus.Counter
 	merges, mergesBegun, mergesAbandoned                                                      prometheus.Counter
 }
@@ -41,7 +41,7 @@ func newMetrics(reg prometheus.Registerer, s *Store) (*metrics, error) {
 	m.flushes = c("log_flushes_total", "State flushes forced so that raft logs can be truncated.")
 	m.failures = c("queue_failures_total", "Queue steps that failed and are tried again.")
 	m.collected = c("gc_keys_total", "Keys of which garbage was collected.")
-	m.pileups = c("gc_pileup_keys_total", "Keys of which garbage was collected early because it piled up.")
+	m.hotKeys = c("gc_hot_keys_total", "Keys of which garbage was collected early because they have many versions.")
 	m.abandoned = c("abandoned_txns_total", "Transactions that were finished because their coordinator had died.")
 	m.mismatches = c("digest_mismatches_total", "Replicas found to differ from a majority of their range, and ranges without one.")
 	m.comparisons = c("digest_comparisons_total", "Comparisons of a range's replicas.")

@@ -122,7 +122,7 @@ func (s *Store) Findings() []Finding {
 func (s *Store) askNodes() {
 	asked := s.cfg.Clock.Now()
 	seen := s.statuses(s.ctx)
-	s.learnReads(asked, seen)
+	s.collector.LearnReads(asked, oldestReads(seen))
 	s.mu.Lock()
 	s.seen = seen
 	s.mu.Unlock()

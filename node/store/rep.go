@@ -20,6 +20,7 @@ import (
 	"github.com/atolldb/atoll/node/replica/raftcmd"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store/closedts"
+	"github.com/atolldb/atoll/node/store/gc"
 	"github.com/atolldb/atoll/policies"
 )
 
@@ -45,13 +46,8 @@ type rep struct {
 		lastSize     time.Time
 		lastLoad     time.Time // a split by load was tried
 		sizeCommands int64
-		lastGC       time.Time
-		gcCommands   int64
-		lastWrite    time.Time // last command that was not garbage collection
-		gcClean      bool      // nothing was written since the last collection's threshold
+		gc           gc.Schedule
 		lastTxns     time.Time
-		lastPileup   time.Time
-		pileCommands int64
 		leaderless   time.Time // since then it has had no leader
 		lastMember   time.Time // it asked whether it still belongs
 		lastEnsure   time.Time

@@ -276,7 +276,7 @@ func TestGarbageIsCollected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, func(cfg *Config) {
 			cfg.GCTTL = time.Minute
-			cfg.PileupAge = 5 * time.Second
+			cfg.HotKeyAge = 5 * time.Second
 			cfg.UnknownReadAge = 10 * time.Second
 		}, "a", "b", "c")
 		l := c.leaseholder(2)

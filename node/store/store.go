@@ -22,19 +22,21 @@ import (
 	"github.com/atolldb/atoll/node/replica/concurrency"
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/storage"
+	"github.com/atolldb/atoll/node/store/gc"
 )
 
 // Store holds a node's replicas. It is safe for concurrent use.
 type Store struct {
-	cfg      Config
-	state    *storage.StateEngine
-	log      *storage.LogEngine
-	logger   *slog.Logger
-	metrics  *metrics
-	replMet  *replica.Metrics
-	sender   lateSender
-	snapshot *group.Sender
-	receiver *group.Receiver
+	cfg       Config
+	state     *storage.StateEngine
+	log       *storage.LogEngine
+	logger    *slog.Logger
+	metrics   *metrics
+	replMet   *replica.Metrics
+	sender    lateSender
+	snapshot  *group.Sender
+	receiver  *group.Receiver
+	collector *gc.Collector
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -56,14 +58,11 @@ type Store struct {
 	// othersFull: the same of another node's, as it says.
 	othersFull atomic.Bool
 	digests    digests
-	reading    storage.Lock             // digests are made one at a time
-	health     health                   // guarded by mu
-	findings   []Finding                // guarded by mu
-	seen       map[keys.NodeID]status   // what nodes said they have; guarded by mu
-	reads      map[keys.NodeID]openRead // see learnReads; guarded by mu
-	// readsAsked is a bound for what began since; zero before the first answers. Guarded by mu.
-	readsAsked hlc.Timestamp
-	said       struct { // troubles mentioned since; guarded by mu
+	reading    storage.Lock           // digests are made one at a time
+	health     health                 // guarded by mu
+	findings   []Finding              // guarded by mu
+	seen       map[keys.NodeID]status // what nodes said they have; guarded by mu
+	said       struct {               // troubles mentioned since; guarded by mu
 		since time.Time
 		n     int
 	}
@@ -105,7 +104,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, state: cfg.Engines.State, log: cfg.Engines.Log, logger: cfg.Logger.With("node", cfg.Node),
-		replicas: map[keys.RangeID]*rep{}, pending: map[keys.RangeID]pendingSplit{}, structure: storage.NewLock(), reading: storage.NewLock(), reads: map[keys.NodeID]openRead{}}
+		replicas: map[keys.RangeID]*rep{}, pending: map[keys.RangeID]pendingSplit{}, structure: storage.NewLock(), reading: storage.NewLock()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	if !cfg.AwaitRules {
 		s.rules.Store(&ruleSet{})
@@ -114,6 +113,7 @@ func Open(cfg Config) (*Store, error) {
 	if s.metrics, err = newMetrics(cfg.Registerer, s); err != nil {
 		return nil, err
 	}
+	s.collector = s.newCollector()
 	if s.replMet, err = replica.NewMetrics(cfg.Registerer); err != nil {
 		return nil, err
 	}
