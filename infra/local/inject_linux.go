@@ -264,7 +264,7 @@ func fill(path string) (int64, error) {
 }
 
 // Heal undoes every fault on the named places; without names, every fault there is. Order matters:
-// what stands still goes on, what is off is started, then links and disks are mended.
+// what stands still goes on, what is off is started, then links and disks are repaired.
 func (k *Cluster) Heal(ctx context.Context, places ...string) error {
 	return k.change(ctx, func(s *state) error {
 		if err := s.Config.checkPlaces(places...); err != nil {

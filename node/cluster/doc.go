@@ -2,7 +2,7 @@
 // joining, boot counters, the node directory, and what else a store must remember that no
 // raft log can rebuild. It keeps all of that in the log engine's local records, synced.
 //
-// # Birth (SAFETY S28)
+// # Bootstrap (SAFETY S28)
 //
 // A node never founds a cluster by itself. Init names the initial nodes; each durably
 // accepts the same Plan (cluster ID and members), and a node that accepted one plan refuses

@@ -1,8 +1,8 @@
-// Package events is the cluster's diary: every lease that moved, election, replica change and split,
+// Package events is the cluster's event log: every lease that moved, election, replica change and split,
 // with its cause, as the node saw it that took part. An operator reads it as atoll.events.
 //
 // Record never waits and never fails: what happens in an outage is kept in memory and written when
-// ranges serve again. The diary is for people. Nothing reads it to decide anything, it is bounded
+// ranges serve again. The log is for people. Nothing reads it to decide anything, it is bounded
 // (per node: what waits, what is kept), and an event may be missing after a crash.
 package events
 
@@ -27,7 +27,7 @@ const (
 	Merge   Kind = "merge"   // a range took in the one that followed it
 	Hot     Kind = "hot"     // a load that no split divides
 	Node    Kind = "node"    // a node started, or what it takes part in changed
-	Diary   Kind = "diary"   // events are missing
+	Gap     Kind = "gap"     // events are missing
 	// Recovery: a range lost its quorum for good and goes on from one replica.
 	Recovery Kind = "recovery"
 )

@@ -134,7 +134,7 @@ func TestEventsOutliveAnOutage(t *testing.T) {
 		require.Zero(t, l.missed)
 		l.mu.Unlock()
 
-		// A diary that begins anew knows what the one before it left.
+		// A log that starts again knows what the one before it left.
 		again := run(t, s, 1)
 		again.Record(Event{Kind: Node, What: "started"})
 		time.Sleep(time.Second)

@@ -24,7 +24,7 @@ const (
 	retryMax     = 30 * time.Second
 )
 
-// Config says whose diary it is.
+// Config says which node's events these are.
 type Config struct {
 	Node       keys.NodeID
 	Sender     kv.Sender
@@ -46,7 +46,7 @@ type Log struct {
 	kept []int64 // of this node, as written; nil: not read yet. Run's only
 }
 
-// NewLog returns a diary that keeps events in memory until Run writes them.
+// NewLog returns an event log that keeps events in memory until Run writes them.
 func NewLog(cfg Config) *Log {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -149,7 +149,7 @@ func (l *Log) take() (batch []Event, reported int) {
 	if l.missed > 0 {
 		// Between what was written last and the first that is left, one event at least is lost: the
 		// moment before the latter is no written one's.
-		batch = slices.Insert(batch, 0, Event{At: batch[0].At.Add(-1), Node: l.cfg.Node, Kind: Diary,
+		batch = slices.Insert(batch, 0, Event{At: batch[0].At.Add(-1), Node: l.cfg.Node, Kind: Gap,
 			What: fmt.Sprintf("%d events before this one were not written", l.missed), Cause: fmt.Sprintf("more than %d waited", maxWaiting)})
 	}
 	return batch, l.missed

@@ -39,10 +39,10 @@ type Header struct {
 	// CommandID makes a retry of the same write batch find the first one's outcome (S12).
 	// DistSender fills it in, once per batch and range, and keeps it over retries.
 	CommandID [16]byte
-	// CommandBirth is the sender's clock, in wall nanoseconds, when it drew CommandID. It is the
-	// same for every try. A range that has forgotten commands born as late refuses a try that it
+	// CommandIssuedAt is the sender's clock, in wall nanoseconds, when it drew CommandID. It is the
+	// same for every try. A range that has forgotten commands issued as late refuses a try that it
 	// does not remember (S12): it can't tell whether an earlier one was applied.
-	CommandBirth int64
+	CommandIssuedAt int64
 	// Pieces names the cuts by which this batch was made of the one that CommandID was drawn for,
 	// oldest first; empty for that one itself. Pieces keep the ID, because the whole may have been
 	// applied before a split; a merge may bring them into one range again, and there the outcome
@@ -149,7 +149,7 @@ type TxnMeta struct {
 	Epoch          int32
 	Seq            int32 // the sequence number of the write (in an intent), or the newest one
 	WriteTimestamp hlc.Timestamp
-	MinTimestamp   hlc.Timestamp // the clock at the transaction's birth
+	MinTimestamp   hlc.Timestamp // the clock at the transaction's start
 	Isolation      Isolation
 	Priority       int32
 }

@@ -73,7 +73,7 @@ func (m *BatchRequest) encode(e *encoder) {
 	e.int(10, int64(m.Gateway))
 	e.ts(11, m.ClockReading)
 	e.bool(12, m.CanForwardReadTimestamp)
-	e.int(13, m.CommandBirth)
+	e.int(13, m.CommandIssuedAt)
 	e.spans(14, m.RefreshSpans)
 	e.bool(16, m.FollowerRead)
 	e.bytes(18, m.LockFilter)
@@ -117,7 +117,7 @@ func (m *BatchRequest) decode(d *decoder) {
 		case 12:
 			m.CanForwardReadTimestamp = d.bool()
 		case 13:
-			m.CommandBirth = d.int()
+			m.CommandIssuedAt = d.int()
 		case 14:
 			d.spans(&m.RefreshSpans)
 		case 15:

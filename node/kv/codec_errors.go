@@ -353,8 +353,8 @@ func (m *AmbiguousError) decode(d *decoder) { decodeDetail(d, &m.Detail) }
 
 func (m *CommandExpiredError) encode(e *encoder) {
 	e.int(1, int64(m.RangeID))
-	e.int(2, m.Birth)
-	e.int(3, m.Horizon)
+	e.int(2, m.IssuedAt)
+	e.int(3, m.DedupLowWater)
 }
 
 func (m *CommandExpiredError) decode(d *decoder) {
@@ -363,9 +363,9 @@ func (m *CommandExpiredError) decode(d *decoder) {
 		case 1:
 			m.RangeID = keys.RangeID(d.int())
 		case 2:
-			m.Birth = d.int()
+			m.IssuedAt = d.int()
 		case 3:
-			m.Horizon = d.int()
+			m.DedupLowWater = d.int()
 		}
 	}
 }

@@ -64,11 +64,11 @@ type (
 	// AmbiguousError: nobody can say whether the write happened (S12).
 	AmbiguousError struct{ Detail string }
 	// CommandExpiredError: the range does not remember the command, and has forgotten commands that
-	// were born (see Header.CommandBirth) as late as Horizon: an earlier try of it may have been
+	// were issued (see Header.CommandIssuedAt) as late as DedupLowWater: an earlier try of it may have been
 	// applied (S12). This try was not.
 	CommandExpiredError struct {
-		RangeID        keys.RangeID
-		Birth, Horizon int64 // wall nanoseconds
+		RangeID                 keys.RangeID
+		IssuedAt, DedupLowWater int64 // wall nanoseconds
 	}
 	// BelowGCThresholdError: the timestamp lies at or below what was collected (S25).
 	BelowGCThresholdError struct{ Timestamp, Threshold hlc.Timestamp }
@@ -157,8 +157,8 @@ func (e *LockConflictError) Error() string {
 }
 func (e *AmbiguousError) Error() string { return "result is unknown: " + e.Detail }
 func (e *CommandExpiredError) Error() string {
-	return fmt.Sprintf("range %d remembers no command born before %s any more, this one was born at %s: an earlier try of it may have been applied",
-		e.RangeID, time.Unix(0, e.Horizon).UTC().Format(time.RFC3339Nano), time.Unix(0, e.Birth).UTC().Format(time.RFC3339Nano))
+	return fmt.Sprintf("range %d remembers no command issued before %s any more, this one was issued at %s: an earlier try of it may have been applied",
+		e.RangeID, time.Unix(0, e.DedupLowWater).UTC().Format(time.RFC3339Nano), time.Unix(0, e.IssuedAt).UTC().Format(time.RFC3339Nano))
 }
 func (e *BelowGCThresholdError) Error() string {
 	return fmt.Sprintf("timestamp %s is at or below the garbage collection threshold %s", e.Timestamp, e.Threshold)

@@ -57,7 +57,7 @@ type intent struct {
 	history   []write    // older writes of this epoch, ascending by seq
 }
 
-// The record: version (1), transaction ID (16), write timestamp (12), birth timestamp (12),
+// The record: version (1), transaction ID (16), write timestamp (12), start timestamp (12),
 // isolation (1), flags (1), then as uvarints epoch, seq, priority (zigzag), stored length,
 // anchor length, anchor, number of older writes, and each one's seq, flags, length, value.
 const (

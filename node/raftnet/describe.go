@@ -20,10 +20,10 @@ func (r *Router) Describe(id keys.RangeID) string {
 		return fmt.Sprintf("r%d: starting", id)
 	}
 	t.mu.Lock()
-	fort, e, heard, votes := t.fort, t.elect, t.heard, t.votes
+	fortification, e, heard, votes := t.fortification, t.elect, t.heard, t.votes
 	t.mu.Unlock()
-	s := fmt.Sprintf("r%d: %v term %d leader n%d last %d commit %d raft-applied %d; lease dropped up to term %d, applied term %d, ready %t, votes in flight %d, fort %+v, heard %+v, elect %+v",
-		id, rf.State(), rf.CurrentTerm(), t.Leader(), rf.LastIndex(), rf.CommitIndex(), rf.AppliedIndex(), t.dropped.Load(), t.cfg.AppliedTerm(), r.support.Ready(), votes, fort, heard, e)
+	s := fmt.Sprintf("r%d: %v term %d leader n%d last %d commit %d raft-applied %d; lease dropped up to term %d, applied term %d, ready %t, votes in flight %d, fortification %+v, heard %+v, elect %+v",
+		id, rf.State(), rf.CurrentTerm(), t.Leader(), rf.LastIndex(), rf.CommitIndex(), rf.AppliedIndex(), t.dropped.Load(), t.cfg.AppliedTerm(), r.support.Ready(), votes, fortification, heard, e)
 	if rf.State() != raft.Leader {
 		return s
 	}

@@ -14,8 +14,8 @@ func (t *RangeTransport) InjectTimeoutNow() error {
 	return t.inject(&raft.TimeoutNowRequest{RPCHeader: header(t.router.self, t.cfg.Replica)})
 }
 
-// Refort makes a pass over all ranges as if the node's support were new.
-func (r *Router) Refort(node keys.NodeID) { r.granted(node) }
+// Refortify makes a pass over all ranges as if the node's support were new.
+func (r *Router) Refortify(node keys.NodeID) { r.granted(node) }
 
 // TakeVote takes in the limit of a vote in term, as if its answer had just come.
 func (t *RangeTransport) TakeVote(term uint64, limit int64) { t.addLow(term, limit) }

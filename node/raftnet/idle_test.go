@@ -144,7 +144,7 @@ func TestMissedCommitIndexIsToldAtTheNextSweep(t *testing.T) {
 			c.net.CutOneWay(h.id, other.id) // the nudge that says so is lost
 			time.Sleep(50 * time.Millisecond)
 			require.Less(t, other.reps[1].r.CommitIndex(), h.reps[1].r.CommitIndex(), "the nudge was not lost")
-			h.router.Refort(other.id)
+			h.router.Refortify(other.id)
 			synctest.Wait()
 			c.net.HealOneWay(h.id, other.id)
 			time.Sleep(4 * time.Second) // a nudge is given up after one; raft itself would speak after 15

@@ -137,12 +137,12 @@ type Router struct {
 	cancel   context.CancelFunc
 	wake     chan struct{}
 
-	mu     sync.RWMutex
-	wg     sync.WaitGroup // raised under mu while not closed
-	closed bool
-	ranges map[keys.RangeID]*RangeTransport
-	refort map[keys.NodeID]bool
-	dirty  []*RangeTransport // to be nudged once they are quiet
+	mu        sync.RWMutex
+	wg        sync.WaitGroup // raised under mu while not closed
+	closed    bool
+	ranges    map[keys.RangeID]*RangeTransport
+	refortify map[keys.NodeID]bool
+	dirty     []*RangeTransport // to be nudged once they are quiet
 
 	// Of the upkeep goroutine, monotonic.
 	nextContact, nextWake int64
@@ -156,7 +156,7 @@ func NewRouter(cfg RouterConfig) (*Router, error) {
 		return nil, err
 	}
 	r := &Router{cfg: cfg, self: cfg.Network.Self(), support: cfg.Support, metrics: newRouterMetrics(cfg.Registerer), start: time.Now(),
-		wake: make(chan struct{}, 1), ranges: map[keys.RangeID]*RangeTransport{}, refort: map[keys.NodeID]bool{}}
+		wake: make(chan struct{}, 1), ranges: map[keys.RangeID]*RangeTransport{}, refortify: map[keys.NodeID]bool{}}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.takeover = newTakeover(r)
 	n := cfg.Network
@@ -366,7 +366,7 @@ func (r *Router) onNudge(_ context.Context, from keys.NodeID, payload []byte) ([
 // not keep the leader from learning of all the others.
 const nudgeWait = 250 * time.Millisecond
 
-// A release message: range, term, and whether it is a question to the holder of a fort
+// A release message: range, term, and whether it is a question to the holder of a fortification
 // (answered with field 1 = 1 if its lease is over) or the news from it.
 func encodeRelease(e envelope, term uint64, ask bool) []byte {
 	w := wireBuf{}
@@ -410,11 +410,11 @@ func (r *Router) onRelease(_ context.Context, from keys.NodeID, payload []byte) 
 	return w.b, nil
 }
 
-// askRelease asks the holder of the fort, in the background, whether its lease is over.
+// askRelease asks the holder of the fortification, in the background, whether its lease is over.
 // A former leader that is alive would otherwise hold up elections.
 func (r *Router) askRelease(t *RangeTransport) {
 	t.mu.Lock()
-	f := t.fort
+	f := t.fortification
 	busy := t.elect.asking || f.holder == 0 || f.holder == r.self
 	if !busy {
 		t.elect.asking = true

@@ -35,7 +35,7 @@ type electState struct {
 	tries  int    // elections in a row that brought no leader
 	gone   uint64 // 1 + the term whose leader is gone for certain
 	busy   bool   // an election is being driven
-	asking bool   // the holder of the fort is being asked
+	asking bool   // the holder of the fortification is being asked
 	led    uint64 // term in which this replica led at the last sweep
 	cause  Cause  // of the newest election that this replica stood for
 	poll   poll   // its votes

@@ -18,10 +18,10 @@ import (
 
 // The argument for leases, in short. A leads a range in term T and B is another voter.
 //
-//	(1) B records fort = (A, T, epoch) when an AppendEntries of term T arrives while B
+//	(1) B records fortification = (A, T, epoch) when an AppendEntries of term T arrives while B
 //	    supports A and no vote of this range is in flight on B, before raft sees it; A
 //	    learns of it only if raft on B accepted the message in term T.
-//	(2) While B's fort is A's, B still supports A, and in the fort's epoch, B's transport
+//	(2) While B's fortification is A's, B still supports A, and in the fortification's epoch, B's transport
 //	    neither passes a vote request to raft nor sends one of its own, except for the
 //	    target to which A has handed the range over.
 //	(3) A holds a lease while it leads in T and a majority of the voters, A included,
@@ -30,7 +30,7 @@ import (
 //	(4) A leader of a later term needs the votes of a majority. It shares a voter with
 //	    A's majority, which votes only when (2) no longer holds it back: so A's lease has
 //	    ended before. If that voter is A itself, raft on A has left the leader state.
-//	(5) Restarts forget forts. VotesAllowed keeps a restarted node out of elections until
+//	(5) Restarts forget fortifications. VotesAllowed keeps a restarted node out of elections until
 //	    all it may have promised has run out (SAFETY S3).
 //	(6) Whatever A served was at most h + D of its supporters (S2 d). A voter returns the
 //	    largest such value it supported, so the new leader's low-water mark exceeds every
@@ -79,8 +79,8 @@ var errStopped = errors.New("raftnet: this node no longer leads in the request's
 // errGuard refuses this node's own candidacy.
 var errGuard = errors.New("raftnet: this node supports the range's leader, or has started too recently, and must not campaign")
 
-// fort is what this replica has promised to a leader.
-type fort struct {
+// fortification is what this replica has promised to a leader.
+type fortification struct {
 	holder keys.NodeID // 0: none
 	term   uint64
 	epoch  uint64
@@ -144,22 +144,22 @@ type RangeTransport struct {
 	leader      atomic.Pointer[leaderHint]
 	settled     settled // of the router's goroutine
 
-	mu         sync.Mutex
-	fort       fort
-	votes      int       // votes in flight, in and out
-	led        [8]uint64 // the latest terms that this replica led, newest first
-	floor      int64     // largest limit of earlier fort holders, wall nanoseconds
-	heard      fort      // leader that was heard last; epoch is its boot counter
-	lost       fort      // leader that has said it leads no more
-	lowTerm    uint64    // term of low
-	low        int64     // largest limit that voters of lowTerm returned
-	lowExact   bool      // low came with a transfer
-	token      releaseToken
-	tokenLow   int64
-	tokenUntil time.Time
-	elect      electState
-	resting    chan struct{} // closed when the heartbeats that rest are woken; nil: none rests
-	restTerm   uint64        // of the first of them
+	mu            sync.Mutex
+	fortification fortification
+	votes         int           // votes in flight, in and out
+	led           [8]uint64     // the latest terms that this replica led, newest first
+	floor         int64         // largest limit of earlier fortification holders, wall nanoseconds
+	heard         fortification // leader that was heard last; epoch is its boot counter
+	lost          fortification // leader that has said it leads no more
+	lowTerm       uint64        // term of low
+	low           int64         // largest limit that voters of lowTerm returned
+	lowExact      bool          // low came with a transfer
+	token         releaseToken
+	tokenLow      int64
+	tokenUntil    time.Time
+	elect         electState
+	resting       chan struct{} // closed when the heartbeats that rest are woken; nil: none rests
+	restTerm      uint64        // of the first of them
 }
 
 type leaderHint struct {
@@ -401,8 +401,8 @@ func (t *RangeTransport) selfLimitLocked() int64 {
 	if !t.router.planted(PlantNoVoteLimit) {
 		limit = max(limit, t.handed.Load())
 	}
-	if t.fort.holder != 0 {
-		limit = max(limit, sup.PromisedLimit(t.fort.holder, t.fort.epoch).WallNanos)
+	if t.fortification.holder != 0 {
+		limit = max(limit, sup.PromisedLimit(t.fortification.holder, t.fortification.epoch).WallNanos)
 	}
 	return limit
 }
@@ -453,7 +453,7 @@ func (t *RangeTransport) addLow(term uint64, limit int64) {
 
 // enterVote applies rules 5 and 7: may this replica take part in an election of the
 // candidate, whether its own or another's? If so, the vote counts as in flight until
-// exitVote, which keeps forts from being recorded meanwhile.
+// exitVote, which keeps fortifications from being recorded meanwhile.
 func (t *RangeTransport) enterVote(candidate keys.NodeID, token releaseToken, count bool) bool {
 	if !t.router.support.VotesAllowed() && !t.router.planted(PlantNoRestartWait) || t.mute.Load() {
 		return false
@@ -463,7 +463,7 @@ func (t *RangeTransport) enterVote(candidate keys.NodeID, token releaseToken, co
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if f := t.fort; f.holder != 0 && f.holder != candidate {
+	if f := t.fortification; f.holder != 0 && f.holder != candidate {
 		released := token.leader == f.holder && token.term >= f.term
 		epoch, ok := t.router.support.Supports(f.holder)
 		plant := PlantNoIncomingGuard
@@ -484,10 +484,10 @@ func (t *RangeTransport) enterVote(candidate keys.NodeID, token releaseToken, co
 	return true
 }
 
-// clearFortLocked forgets the fort, but not what its holder may have served.
+// clearFortLocked forgets the fortification, but not what its holder may have served.
 func (t *RangeTransport) clearFortLocked() {
-	t.floor = max(t.floor, t.router.support.PromisedLimit(t.fort.holder, t.fort.epoch).WallNanos)
-	t.fort = fort{}
+	t.floor = max(t.floor, t.router.support.PromisedLimit(t.fortification.holder, t.fortification.epoch).WallNanos)
+	t.fortification = fortification{}
 }
 
 func (t *RangeTransport) exitVote() {

@@ -45,32 +45,32 @@ func (t *RangeTransport) serveAppend(from keys.NodeID, payload []byte, reply rpc
 func (t *RangeTransport) receiveAppend(from keys.NodeID, req *appendRequest) (*appendResponse, error) {
 	boot := t.router.support.Boot(from)
 	t.mu.Lock()
-	old := t.fort
+	old := t.fortification
 	epoch, ok := t.router.support.Supports(from)
 	ok = ok && t.votes == 0 && req.Term >= old.term
 	if ok {
 		if old.holder != 0 && old.holder != from {
 			t.clearFortLocked()
 		}
-		t.fort = fort{from, req.Term, epoch}
+		t.fortification = fortification{from, req.Term, epoch}
 	}
 	t.mu.Unlock()
 
 	req.RPCHeader = header(from, req.from)
 	out, err := t.deliver(&req.AppendEntriesRequest, nil)
 	if err != nil {
-		return nil, err // the fort stays: raft may yet accept
+		return nil, err // the fortification stays: raft may yet accept
 	}
 	r, isAppend := out.(*raft.AppendEntriesResponse)
 	if !isAppend {
 		return nil, unexpected(out)
 	}
 	t.mu.Lock()
-	if ok && r.Term > req.Term && t.fort == (fort{from, req.Term, epoch}) {
-		t.fort = old // raft was in a later term: never valid
+	if ok && r.Term > req.Term && t.fortification == (fortification{from, req.Term, epoch}) {
+		t.fortification = old // raft was in a later term: never valid
 	}
 	if r.Term == req.Term {
-		t.heard = fort{from, req.Term, boot}
+		t.heard = fortification{from, req.Term, boot}
 		t.elect.since, t.elect.gone = 0, 0 // it is not gone, or another one has come
 		t.elect.yield = 0                  // the candidate that this replica voted for has won, or lost
 		if k := &t.elect.poll; k.term != 0 && k.term <= req.Term {
@@ -221,14 +221,14 @@ func (t *RangeTransport) released(term uint64) bool {
 	return true
 }
 
-// noteReleased clears a fort whose holder has said that its lease is over.
+// noteReleased clears a fortification whose holder has said that its lease is over.
 func (t *RangeTransport) noteReleased(leader keys.NodeID, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.fort.holder == leader && t.fort.term <= term {
+	if t.fortification.holder == leader && t.fortification.term <= term {
 		t.clearFortLocked()
 	}
 	if t.lost.holder != leader || t.lost.term < term {
-		t.lost = fort{holder: leader, term: term}
+		t.lost = fortification{holder: leader, term: term}
 	}
 }

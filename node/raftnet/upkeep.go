@@ -28,7 +28,7 @@ func (r *Router) markDirty(t *RangeTransport) {
 // node leads have to be fortified again.
 func (r *Router) granted(node keys.NodeID) {
 	r.mu.Lock()
-	r.refort[node] = true
+	r.refortify[node] = true
 	r.mu.Unlock()
 	r.poke()
 }
@@ -55,7 +55,7 @@ func (r *Router) upkeep() {
 		case <-nudge.C:
 		case <-r.wake:
 			r.mu.Lock()
-			n := len(r.refort)
+			n := len(r.refortify)
 			r.mu.Unlock()
 			if n == 0 {
 				nudge.Reset(r.cfg.NudgeDelay)
@@ -78,8 +78,8 @@ func (r *Router) upkeep() {
 // reports whether some range was not quiet yet.
 func (r *Router) pass(full bool) bool {
 	r.mu.Lock()
-	refort := len(r.refort) > 0
-	clear(r.refort)
+	refortify := len(r.refortify) > 0
+	clear(r.refortify)
 	dirty := r.dirty
 	r.dirty = nil
 	r.mu.Unlock()
@@ -104,7 +104,7 @@ func (r *Router) pass(full bool) bool {
 	if full {
 		due = r.dueRounds(now)
 	}
-	if full || refort {
+	if full || refortify {
 		for _, t := range r.all() {
 			rf := t.raft.Load()
 			if rf == nil {
@@ -230,7 +230,7 @@ func (r *Router) sendNudges(node keys.NodeID, items []nudge) {
 }
 
 // noteLeadership tells the followers when this replica has ceased to lead, so that its
-// forts don't hold up elections while its node lives on.
+// fortifications don't hold up elections while its node lives on.
 func (t *RangeTransport) noteLeadership(rf *raft.Raft) {
 	term, leads := rf.CurrentTerm(), rf.State() == raft.Leader
 	t.mu.Lock()

@@ -97,28 +97,28 @@ const (
 
 // Replica is one replica of a node, as the node itself sees it.
 type Replica struct {
-	Range       keys.RangeID   `json:"range"`
-	Replica     keys.ReplicaID `json:"replica"`
-	HasData     bool           `json:"has_data"` // it has had its first snapshot; else nothing is known of its keys
-	Start       Key            `json:"start"`
-	End         Key            `json:"end"`
-	Generation  int64          `json:"generation"`
-	NextReplica keys.ReplicaID `json:"next_replica"`
-	Role        Role           `json:"role"`
-	Distrust    string         `json:"distrust,omitempty"`  // why it is quarantined
-	CorruptData bool           `json:"corrupt,omitempty"`   // and that is because its data differs from the others'
-	Mute        bool           `json:"mute,omitempty"`      // it may not vote (S18)
-	Voters      []Server       `json:"voters"`              // of the newest configuration in its log
-	NonVoters   []Server       `json:"non_voters,omitzero"` // the same
-	Term        uint64         `json:"term"`
-	LastTerm    uint64         `json:"last_term"`
-	LastIndex   uint64         `json:"last_index"`
-	Commit      uint64         `json:"commit"`  // it knows to be committed
-	Applied     uint64         `json:"applied"` // it has applied
-	Newest      time.Time      `json:"newest"`  // when its last entry was made, by its leader's clock; zero: not known
-	Leader      keys.NodeID    `json:"leader"`  // it follows, and that answers; 0: none
-	Lease       bool           `json:"lease"`   // it holds the lease
-	Bytes       int64          `json:"bytes"`
+	Range            keys.RangeID   `json:"range"`
+	Replica          keys.ReplicaID `json:"replica"`
+	HasData          bool           `json:"has_data"` // it has had its first snapshot; else nothing is known of its keys
+	Start            Key            `json:"start"`
+	End              Key            `json:"end"`
+	Generation       int64          `json:"generation"`
+	NextReplica      keys.ReplicaID `json:"next_replica"`
+	Role             Role           `json:"role"`
+	QuarantineReason string         `json:"distrust,omitempty"`  // why it is quarantined
+	CorruptData      bool           `json:"corrupt,omitempty"`   // and that is because its data differs from the others'
+	Mute             bool           `json:"mute,omitempty"`      // it may not vote (S18)
+	Voters           []Server       `json:"voters"`              // of the newest configuration in its log
+	NonVoters        []Server       `json:"non_voters,omitzero"` // the same
+	Term             uint64         `json:"term"`
+	LastTerm         uint64         `json:"last_term"`
+	LastIndex        uint64         `json:"last_index"`
+	Commit           uint64         `json:"commit"`  // it knows to be committed
+	Applied          uint64         `json:"applied"` // it has applied
+	Newest           time.Time      `json:"newest"`  // when its last entry was made, by its leader's clock; zero: not known
+	Leader           keys.NodeID    `json:"leader"`  // it follows, and that answers; 0: none
+	Lease            bool           `json:"lease"`   // it holds the lease
+	Bytes            int64          `json:"bytes"`
 }
 
 // Never is the lowest ID for a range that was merged away on a node: it will not be again, unless a recovery brings

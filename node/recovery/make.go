@@ -195,7 +195,7 @@ type copyOf struct {
 func (c copyOf) server() Server { return Server{c.node, c.Replica.Replica} }
 
 func (c copyOf) brief() Copy {
-	return Copy{Server: c.server(), Role: c.Role, LastTerm: c.LastTerm, LastIndex: c.LastIndex, Distrust: c.Distrust, Mute: c.Mute}
+	return Copy{Server: c.server(), Role: c.Role, LastTerm: c.LastTerm, LastIndex: c.LastIndex, QuarantineReason: c.QuarantineReason, Mute: c.Mute}
 }
 
 // found is what is left of a range.
@@ -307,7 +307,7 @@ func (f *found) sources() []copyOf {
 		return cmp.Or(
 			flag(a.CorruptData)-flag(b.CorruptData),
 			-cmp.Compare(a.LastTerm, b.LastTerm), -cmp.Compare(a.LastIndex, b.LastIndex),
-			flag(a.Distrust != "")-flag(b.Distrust != ""),
+			flag(a.QuarantineReason != "")-flag(b.QuarantineReason != ""),
 			flag(a.Role != Voter)-flag(b.Role != Voter),
 			-cmp.Compare(a.Applied, b.Applied),
 			cmp.Compare(a.node, b.node))
@@ -332,12 +332,12 @@ func (m *maker) order(f *found, span Span) {
 				m.fault("range %d: %s has entries up to %d that are committed, the furthest log (%s) ends at %d: one of the two stores is damaged or was rolled back. Stop that node, name it as lost, and plan again",
 					f.id, c.server(), max(c.Commit, c.Applied), best.server(), best.LastIndex)
 			} else {
-				r.Notes = append(r.Notes, fmt.Sprintf("%s goes up to %d, but is not used: it %s", c.server(), c.LastIndex, c.Distrust))
+				r.Notes = append(r.Notes, fmt.Sprintf("%s goes up to %d, but is not used: it %s", c.server(), c.LastIndex, c.QuarantineReason))
 			}
 		}
 	}
-	if best.Distrust != "" {
-		r.Notes = append(r.Notes, fmt.Sprintf("the only choice is quarantined: it %s; compare its data with a backup", best.Distrust))
+	if best.QuarantineReason != "" {
+		r.Notes = append(r.Notes, fmt.Sprintf("the only choice is quarantined: it %s; compare its data with a backup", best.QuarantineReason))
 	}
 	if full := (Span{f.span.Start, f.span.End}); full.Start.less(span.Start) || span.End.less(full.End) {
 		r.Notes = append(r.Notes, fmt.Sprintf("it held %s; other ranges hold the rest by now, and what it has of that is dropped", full))

@@ -32,11 +32,11 @@ type Survivor struct {
 // Copy is a replica that is left, as the plan saw it.
 type Copy struct {
 	Server
-	Role      Role   `json:"role"`
-	LastTerm  uint64 `json:"last_term"`
-	LastIndex uint64 `json:"last_index"`
-	Distrust  string `json:"distrust,omitempty"`
-	Mute      bool   `json:"mute,omitempty"`
+	Role             Role   `json:"role"`
+	LastTerm         uint64 `json:"last_term"`
+	LastIndex        uint64 `json:"last_index"`
+	QuarantineReason string `json:"distrust,omitempty"`
+	Mute             bool   `json:"mute,omitempty"`
 }
 
 // Range is a range that is recovered, and how.

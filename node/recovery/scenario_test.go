@@ -124,9 +124,9 @@ func (s *scenario) replica(t *testing.T, node keys.NodeID, f []string) Replica {
 		case "lease":
 			r.Lease = true
 		case "mute":
-			r.Mute, r.Distrust = true, "lost entries that it had acknowledged"
+			r.Mute, r.QuarantineReason = true, "lost entries that it had acknowledged"
 		case "differs":
-			r.CorruptData, r.Distrust = true, "differs from the other replicas"
+			r.CorruptData, r.QuarantineReason = true, "differs from the other replicas"
 		case "witness":
 			r.Role = Witness
 		default:

@@ -50,7 +50,7 @@ func (c *closedTracker) below(target hlc.Timestamp) hlc.Timestamp {
 	return target
 }
 
-// CloseTimestamp promises that no write of this tenure lands at or below the returned
+// CloseTimestamp promises that no write of this lease term lands at or below the returned
 // timestamp from now on, and that all writes at or below it are applied here: the applied
 // index read after this call is the log position that goes with it (S24). It is the highest
 // such timestamp up to target, and zero without a lease or while the range is frozen.

@@ -78,7 +78,7 @@ func (x *execution) ended(e *eval.Ended) {
 // release drops the locks of a transaction that is over. Those on rows that have no version of it, since it
 // did not write them or took that back, stay until the clock has passed its commit: those who take them over
 // must see what it wrote elsewhere (S1), and nothing on these rows says when that was.
-func (r *Replica) release(t *tenure, id kv.TxnID, f concurrency.Finished) {
+func (r *Replica) release(t *leaseTerm, id kv.TxnID, f concurrency.Finished) {
 	if f.Status == kv.TxnCommitted && !t.locks.Idle(kv.LockExclusive) && r.cfg.Clock.Now().Less(f.TS) && t.locks.ReleaseIntents(id) {
 		t.locks.SetFinished(id, f)
 		if r.spawn(func() {

@@ -22,7 +22,7 @@ func TestForgottenCommands(t *testing.T) {
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			clear(g.outcomes)
-			g.horizon = time.Now().UnixNano()
+			g.dedupLowWater = time.Now().UnixNano()
 		}
 		b.putNow("k", "0")
 		holder := b.begin(kv.Serializable)
@@ -30,7 +30,7 @@ func TestForgottenCommands(t *testing.T) {
 		require.NoError(t, err)
 
 		ba := &kv.BatchRequest{Requests: []kv.Request{&kv.IncrementRequest{Key: keys.Key("k2"), Delta: 1}, &kv.PutRequest{Key: keys.Key("k"), Value: []byte("1")}}}
-		ba.CommandID[0], ba.CommandBirth = 9, time.Now().UnixNano()
+		ba.CommandID[0], ba.CommandIssuedAt = 9, time.Now().UnixNano()
 		done := make(chan error, 1)
 		go func() {
 			_, err := b.replicas[0].Send(context.Background(), ba)
@@ -49,13 +49,13 @@ func TestForgottenCommands(t *testing.T) {
 		_, err = b.replicas[0].Send(context.Background(), ba)
 		var expired *kv.CommandExpiredError
 		require.ErrorAs(t, err, &expired)
-		require.Less(t, expired.Birth, expired.Horizon)
-		ba.CommandID[0], ba.CommandBirth = 10, expired.Horizon+1
+		require.Less(t, expired.IssuedAt, expired.DedupLowWater)
+		ba.CommandID[0], ba.CommandIssuedAt = 10, expired.DedupLowWater+1
 		_, err = b.replicas[0].Send(context.Background(), ba)
 		require.NoError(t, err)
 
-		ba.CommandID[0], ba.CommandBirth = 11, time.Now().Add(time.Hour).UnixNano()
+		ba.CommandID[0], ba.CommandIssuedAt = 11, time.Now().Add(time.Hour).UnixNano()
 		_, err = b.replicas[0].Send(context.Background(), ba)
-		require.ErrorAs(t, err, new(*kv.UnavailableError), "its birth would raise the horizon for all others")
+		require.ErrorAs(t, err, new(*kv.UnavailableError), "its issue time would raise the low-water mark for all others")
 	})
 }

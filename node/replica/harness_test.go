@@ -27,16 +27,16 @@ type fakeGroup struct {
 	clock  *hlc.Clock
 	delay  func() time.Duration
 
-	mu        sync.Mutex
-	term      uint64
-	valid     bool
-	outcomes  map[[16]byte][]byte
-	horizon   int64
-	index     uint64
-	commands  int
-	reject    bool
-	lose      bool   // apply, and say that nobody knows
-	preceding uint64 // 0: the term before
+	mu            sync.Mutex
+	term          uint64
+	valid         bool
+	outcomes      map[[16]byte][]byte
+	dedupLowWater int64
+	index         uint64
+	commands      int
+	reject        bool
+	lose          bool   // apply, and say that nobody knows
+	preceding     uint64 // 0: the term before
 }
 
 func (g *fakeGroup) Lease() LeaseStatus {
@@ -53,7 +53,7 @@ func (g *fakeGroup) Propose(ctx context.Context, cmd *raftcmd.Command) (Result, 
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.reject || cmd.Term != g.term || !g.valid || cmd.ID != ([16]byte{}) && cmd.Birth < g.horizon {
+	if g.reject || cmd.Term != g.term || !g.valid || cmd.ID != ([16]byte{}) && cmd.IssuedAt < g.dedupLowWater {
 		return Result{}, fmt.Errorf("%w: test", ErrRejected)
 	}
 	cmd, err := raftcmd.Decode(cmd.Encode())
@@ -83,7 +83,7 @@ func (g *fakeGroup) LookupCommand(id [16]byte) ([]byte, bool, int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	out, ok := g.outcomes[id]
-	return out, ok, g.horizon - 1 // commands without birth are fine until something is forgotten
+	return out, ok, g.dedupLowWater - 1 // commands without issue time are fine until something is forgotten
 }
 
 // Preceding says that somebody served between two terms that do not follow each other.
@@ -174,7 +174,7 @@ func (b *bed) Send(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchResponse,
 	if ba.CommandID == ([16]byte{}) {
 		binary.BigEndian.PutUint64(ba.CommandID[:], b.rng.Uint64())
 		binary.BigEndian.PutUint64(ba.CommandID[8:], b.rng.Uint64())
-		ba.CommandBirth = b.clock.Now().WallNanos
+		ba.CommandIssuedAt = b.clock.Now().WallNanos
 	}
 	b.mu.Unlock()
 	time.Sleep(b.lag)

@@ -16,7 +16,7 @@ import (
 // life returns who grants the locks on a key now.
 func life(r *Replica, key string) uint64 {
 	k := keys.Key(key)
-	return r.tenure.Load().locks.Claims(nil, keys.Span{Key: k, EndKey: k.Next()}, hlc.Timestamp{})[0].Table
+	return r.leaseTerm.Load().locks.Claims(nil, keys.Span{Key: k, EndKey: k.Next()}, hlc.Timestamp{})[0].Table
 }
 
 // A node may apply a split, or a freeze, before it notices that it was deposed. Its own lock table is out
@@ -186,7 +186,7 @@ func TestMovesLeaveOutLocksOfTheCommitted(t *testing.T) {
 					answered <- err
 				}()
 				synctest.Wait()
-				require.Equal(t, 2, b.replicas[len(bounds)].tenure.Load().locks.Locks(), "locks of the committed transaction")
+				require.Equal(t, 2, b.replicas[len(bounds)].leaseTerm.Load().locks.Locks(), "locks of the committed transaction")
 				move(b)
 
 				next, locked := b.begin(kv.ReadCommitted), make(chan hlc.Timestamp, 1)
@@ -217,6 +217,6 @@ func TestDamagedLocksOfATransferAreLost(t *testing.T) {
 		require.NoError(t, r.TakeOver(wire.AppendBytes(state, leftLocks, []byte{0xff})))
 		r.OnLease(2, hlc.Timestamp{})
 		require.NotEqual(t, before, life(r, "a"))
-		require.Greater(t, r.tenure.Load().lockAfter.Load(), time.Now().Add(longestLease).UnixNano()-1)
+		require.Greater(t, r.leaseTerm.Load().lockAfter.Load(), time.Now().Add(longestLease).UnixNano()-1)
 	})
 }

@@ -47,6 +47,6 @@ func TestCanceledReadTakesNoLock(t *testing.T) {
 		cancel()
 		_, err := c.get("k", kv.LockExclusive)
 		require.ErrorIs(t, err, context.Canceled)
-		require.Zero(t, b.replicas[0].tenure.Load().locks.Locks())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().locks.Locks())
 	})
 }

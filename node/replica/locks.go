@@ -31,12 +31,12 @@ type leftover struct {
 	generation int64                  // the range's, when it was left
 	locks      *concurrency.LockTable // nil: see withLocks
 	encoded    []byte                 // the locks as another node sent them
-	lockAfter  int64                  // see tenure
+	lockAfter  int64                  // see leaseTerm
 	ended      hlc.Timestamp          // see concurrency.TSCache.EndedByOthers
 }
 
-// leaves returns what the tenure leaves to a lease that follows term.
-func (t *tenure) leaves(term uint64, generation int64) *leftover {
+// leaves returns what the lease term leaves to a lease that follows term.
+func (t *leaseTerm) leaves(term uint64, generation int64) *leftover {
 	return &leftover{term: term, generation: generation, locks: t.locks, lockAfter: t.lockAfter.Load(), ended: t.tscache.EndedByOthers()}
 }
 
@@ -104,13 +104,13 @@ func (r *Replica) withLocks(l *leftover) *leftover {
 	return &leftover{term: l.term, generation: l.generation, locks: locks, lockAfter: l.lockAfter, ended: l.ended}
 }
 
-// HandOver ends the tenure of a term, and returns what its successor needs to go on with the locks,
+// HandOver ends a lease term, and returns what its successor needs to go on with the locks,
 // and a mark that the successor must respect as if something had been read there. promised is the
 // latest read limit of the lease. REQUIRES: the transport has given the lease up, so that whatever
 // was granted is in the table.
 func (r *Replica) HandOver(term uint64, promised hlc.Timestamp) ([]byte, hlc.Timestamp) {
 	r.mu.Lock() // OnLease may still be decoding the locks
-	t := r.tenure.Load()
+	t := r.leaseTerm.Load()
 	r.mu.Unlock()
 	if t != nil && t.term == term {
 		ctx, cancel := context.WithTimeout(r.ctx, settleWait)
@@ -205,15 +205,15 @@ func decodeLeftover(b []byte) (*leftover, error) {
 
 // LockWaits lists requests that wait for rows here, at most limit.
 func (r *Replica) LockWaits(limit int) []concurrency.Wait {
-	if t := r.tenure.Load(); t != nil {
+	if t := r.leaseTerm.Load(); t != nil {
 		return t.locks.Waits(limit)
 	}
 	return nil
 }
 
-// mergeLocks gives the tenure the locks of the range that it takes in, whose keys begin at start.
+// mergeLocks gives the lease term the locks of the range that it takes in, whose keys begin at start.
 // right is nil if they are lost: then promised says how far its leaseholders' promises may reach.
-func (t *tenure) mergeLocks(start keys.Key, right *leftover, promised hlc.Timestamp) {
+func (t *leaseTerm) mergeLocks(start keys.Key, right *leftover, promised hlc.Timestamp) {
 	after := promised.WallNanos
 	if right == nil {
 		t.locks.Merge(start, nil)

@@ -8,24 +8,24 @@ import (
 )
 
 // OnFrozen says that the range was frozen for a merge (S20): it serves nothing from here on, in no
-// tenure, and who waits is told to look elsewhere. What the tenure knew of reads and locks is kept
-// for the range that takes this one in, or for the tenure after OnUnfrozen. On the leaseholder the
+// lease term, and who waits is told to look elsewhere. What the lease term knew of reads and locks is kept
+// for the range that takes this one in, or for the lease term after OnUnfrozen. On the leaseholder the
 // command was proposed under the latch of Freeze, so that nothing is being evaluated; from here on
 // Served says how far anything was read, and it grows no more.
 //
-// term is that of the freeze's entry. What a tenure of an earlier one knew is out of date: see OnSplit.
+// term is that of the freeze's entry. What an earlier lease term knew is out of date: see OnSplit.
 func (r *Replica) OnFrozen(term uint64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.frozen = true
 	r.inherited = nil // from a split: another node has served since
-	t := r.tenure.Load()
+	t := r.leaseTerm.Load()
 	if t == nil {
 		return
 	}
 	// The term may serve again after OnUnfrozen: all that was evaluated in it is decided.
 	lost := r.lostTerm
-	r.endTenureLocked()
+	r.endLeaseTermLocked()
 	r.lostTerm = lost
 	if t.term == term {
 		r.inherited = &SplitState{lowWater: r.served, from: t.tscache, left: r.left}
@@ -42,7 +42,7 @@ func (r *Replica) OnUnfrozen() (was bool) {
 }
 
 // OnMerge says that this range took in the one on its right, nothing of which was read above highWater: it
-// takes the new bounds, and what the right side's last tenure knew, if that ended on this node with the
+// takes the new bounds, and what the right side's last lease term knew, if that ended on this node with the
 // freeze. The leaseholder is frozen meanwhile (Freeze).
 func (r *Replica) OnMerge(merged kv.RangeDescriptor, right *Replica, highWater hlc.Timestamp) {
 	var state *SplitState
@@ -57,7 +57,7 @@ func (r *Replica) OnMerge(merged kv.RangeDescriptor, right *Replica, highWater h
 		}
 	}
 	// Before the bounds: a request that finds itself in them must find the reads of before as well.
-	if t := r.tenure.Load(); t != nil {
+	if t := r.leaseTerm.Load(); t != nil {
 		t.tscache.RaiseLowWater(highWater) // REQUIRES: S4
 		start := r.Desc().End
 		if state != nil {
@@ -66,7 +66,7 @@ func (r *Replica) OnMerge(merged kv.RangeDescriptor, right *Replica, highWater h
 		} else {
 			// This node had the right side's lease before the freeze, and promised no more than now.
 			t.mergeLocks(start, nil, r.leaseStatus().ReadLimit.Add(r.cfg.Clock.MaxOffset()))
-			// REQUIRES: S10. The right side's tenure had ended before the freeze was applied: only the
+			// REQUIRES: S10. The right side's lease term had ended before the freeze was applied: only the
 			// marks of a new leaseholder there stand for what it knew.
 			t.tscache.Inherit(concurrency.NewTSCache(0, highWater, r.endedBefore()))
 		}

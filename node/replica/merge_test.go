@@ -13,20 +13,20 @@ import (
 )
 
 // What was read in the right side stays above what is written there after the merge, whether this node
-// had the right side's last tenure or not (S4, S20).
+// had the right side's last lease term or not (S4, S20).
 func TestWritesAfterAMergeLandAboveReads(t *testing.T) {
-	for _, tenure := range []bool{true, false} {
+	for _, leaseTerm := range []bool{true, false} {
 		bubble(t, func(t *testing.T) {
 			b := newBed(t, Limits{}, "m")
 			left, right := b.replicas[0], b.replicas[1]
 			read := b.clock.Now().Add(400 * time.Millisecond)
 			mark := read
-			if tenure {
+			if leaseTerm {
 				_, err := right.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{Timestamp: read}, Requests: []kv.Request{&kv.GetRequest{Key: keys.Key("q")}}})
 				require.NoError(t, err)
 				right.OnFrozen(1)
 				require.False(t, right.Served().Less(read))
-				mark = hlc.Timestamp{} // the tenure's own cache must do
+				mark = hlc.Timestamp{} // the lease term's own cache must do
 			}
 			merged := left.Desc().Clone()
 			merged.End, merged.Generation = keys.MaxKey, merged.Generation+1
@@ -61,7 +61,7 @@ func TestFrozenRangeServesNothing(t *testing.T) {
 		_, err = r.Send(t.Context(), get)
 		require.ErrorAs(t, err, new(*kv.NotLeaseholderError))
 		r.OnLease(2, hlc.Timestamp{})
-		require.Nil(t, r.tenure.Load())
+		require.Nil(t, r.leaseTerm.Load())
 		require.Zero(t, r.CloseTimestamp(b.clock.Now()))
 		require.Equal(t, served, r.Served())
 		require.True(t, r.OnUnfrozen())

@@ -26,16 +26,16 @@ type Replica struct {
 	gcMu        sync.Mutex
 	gcThreshold atomic.Pointer[hlc.Timestamp]
 
-	// tenure is nil while this node is not known to be leaseholder.
-	tenure atomic.Pointer[tenure]
+	// leaseTerm is nil while this node is not known to be leaseholder.
+	leaseTerm atomic.Pointer[leaseTerm]
 
-	mu        sync.Mutex // guards what follows, and changes of tenure
+	mu        sync.Mutex // guards what follows, and changes of leaseTerm
 	closed    bool
-	frozen    bool // for a merge (S20): no tenure begins
+	frozen    bool // for a merge (S20): no lease term begins
 	inherited *SplitState
 	left      *leftover     // by the newest lease that this node knows of; see locks.go
 	merged    int64         // the generation at which the range last grew by a merge, as far as this node knows
-	served    hlc.Timestamp // the newest timestamp that earlier tenures of this node served
+	served    hlc.Timestamp // the newest timestamp that earlier lease terms of this node served
 	lostTerm  uint64        // terms up to it never serve again
 
 	resolver resolver
@@ -50,9 +50,9 @@ type Replica struct {
 	wg     sync.WaitGroup
 }
 
-// tenure is the state of one term as leaseholder. What is evaluated in it applies in its
-// term or never (S5), so that the next tenure starts without it.
-type tenure struct {
+// leaseTerm is the state of one term as leaseholder. What is evaluated in it applies in its
+// term or never (S5), so that the next lease term starts without it.
+type leaseTerm struct {
 	term    uint64
 	started hlc.Timestamp
 	latches *concurrency.Latches
@@ -130,15 +130,15 @@ func (r *Replica) Close() {
 func (r *Replica) OnLease(term uint64, lowWater hlc.Timestamp) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old := r.tenure.Load(); r.closed || r.frozen || term <= r.lostTerm || (old != nil && term <= old.term) {
+	if old := r.leaseTerm.Load(); r.closed || r.frozen || term <= r.lostTerm || (old != nil && term <= old.term) {
 		return
 	}
-	r.endTenureLocked()
+	r.endLeaseTermLocked()
 	// REQUIRES: S4. What this node itself served is covered by lowWater as well; it costs
 	// nothing to be sure.
 	mark := lowWater.Max(r.served)
 	left := r.takeLeftLocked(mark)
-	t := &tenure{
+	t := &leaseTerm{
 		term:    term,
 		started: r.cfg.Clock.Now(),
 		latches: concurrency.NewLatches(),
@@ -152,10 +152,10 @@ func (r *Replica) OnLease(term uint64, lowWater hlc.Timestamp) {
 		r.inherited = nil
 		in.install(t)
 	}
-	r.tenure.Store(t)
+	r.leaseTerm.Store(t)
 }
 
-// endedBefore bounds the birth of transactions that somebody else than their coordinators ended under a
+// endedBefore bounds the start of transactions that somebody else than their coordinators ended under a
 // lease that is over. REQUIRES: S10; see concurrency.markers. Half the expiry would do as well as all of
 // it (older transactions have records); the other half is left for clocks that are off, and for nodes
 // with a shorter expiry.
@@ -170,7 +170,7 @@ const markerLife = 12
 // ForgetFinished drops what nobody asks for any more of transactions that are over. It returns how many are
 // still remembered. The store calls it now and then.
 func (r *Replica) ForgetFinished(now time.Time) int {
-	t := r.tenure.Load()
+	t := r.leaseTerm.Load()
 	if t == nil {
 		return 0
 	}
@@ -181,15 +181,15 @@ func (r *Replica) ForgetFinished(now time.Time) int {
 func (r *Replica) OnLeaseLost() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.endTenureLocked()
+	r.endLeaseTermLocked()
 }
 
-func (r *Replica) endTenureLocked() {
-	t := r.tenure.Load()
+func (r *Replica) endLeaseTermLocked() {
+	t := r.leaseTerm.Load()
 	if t == nil {
 		return
 	}
-	r.tenure.Store(nil)
+	r.leaseTerm.Store(nil)
 	r.lostTerm = max(r.lostTerm, t.term)
 	r.served.Forward(t.tscache.Max())
 	close(t.over)
@@ -223,7 +223,7 @@ func (r *Replica) OnGCThreshold(ts hlc.Timestamp) {
 // leaseStatus is what the group says of the lease.
 func (r *Replica) leaseStatus() LeaseStatus {
 	l := r.cfg.Group.Lease()
-	if t := r.tenure.Load(); r.cfg.Planted.Has(eval.PlantNoSupportCheck) && !l.Valid && l.Leader == r.cfg.Node && t != nil {
+	if t := r.leaseTerm.Load(); r.cfg.Planted.Has(eval.PlantNoSupportCheck) && !l.Valid && l.Leader == r.cfg.Node && t != nil {
 		l.Valid, l.Term, l.ReadLimit = true, t.term, hlc.MaxTimestamp
 	}
 	return l
@@ -233,23 +233,23 @@ func (r *Replica) leaseStatus() LeaseStatus {
 // locks and for replication does not count.
 func (r *Replica) EvaluationTime() time.Duration { return time.Duration(r.evaluating.Load()) }
 
-// Served returns a timestamp that nothing served here exceeds, in this tenure or an earlier one.
+// Served returns a timestamp that nothing served here exceeds, in this lease term or an earlier one.
 // It is exact for a lease that was given up before the call: what a request reads it notes before
 // it looks at the lease (S4, S7).
 func (r *Replica) Served() hlc.Timestamp {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	ts := r.served
-	if t := r.tenure.Load(); t != nil {
+	if t := r.leaseTerm.Load(); t != nil {
 		ts.Forward(t.tscache.Max())
 	}
 	return ts
 }
 
-// lease returns the tenure in which a request may be evaluated now (S2 a-c).
-func (r *Replica) lease() (*tenure, LeaseStatus, error) {
+// lease returns the lease term in which a request may be evaluated now (S2 a-c).
+func (r *Replica) lease() (*leaseTerm, LeaseStatus, error) {
 	l := r.leaseStatus()
-	t := r.tenure.Load()
+	t := r.leaseTerm.Load()
 	switch {
 	case t != nil && l.Valid && l.Term == t.term:
 		return t, l, nil
@@ -262,9 +262,9 @@ func (r *Replica) lease() (*tenure, LeaseStatus, error) {
 }
 
 // still reports whether the lease of t is valid now: S2 b, after evaluation.
-func (r *Replica) still(t *tenure) (LeaseStatus, bool) {
+func (r *Replica) still(t *leaseTerm) (LeaseStatus, bool) {
 	l := r.leaseStatus()
-	return l, l.Valid && l.Term == t.term && r.tenure.Load() == t
+	return l, l.Valid && l.Term == t.term && r.leaseTerm.Load() == t
 }
 
 func (r *Replica) notLeaseholder(leader keys.NodeID, reason string) error {

@@ -51,8 +51,8 @@ func TestOnePhase(t *testing.T) {
 		require.Equal(t, commands+1, b.groups[0].commands, "one phase is one command")
 		require.Equal(t, "new", b.getNow("k1"))
 		require.Equal(t, "also", b.getNow("k2"))
-		require.Zero(t, b.replicas[0].tenure.Load().locks.Locks())
-		require.Zero(t, b.replicas[0].tenure.Load().latches.Held())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().locks.Locks())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().latches.Held())
 
 		dup := b.begin(kv.Serializable)
 		dup.put("k2", "x", kv.Condition{Check: true, MustBeAbsent: true, Seen: end.CommitTimestamp})
@@ -232,7 +232,7 @@ func TestRejectedAndAmbiguous(t *testing.T) {
 		g.lose = false
 		_, err = b.replicas[0].Send(context.Background(), ba)
 		require.NoError(t, err, "the retry finds the outcome")
-		require.Zero(t, b.replicas[0].tenure.Load().latches.Held())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().latches.Held())
 	})
 }
 
@@ -349,7 +349,7 @@ func TestNoWaitSkipLockedTimeout(t *testing.T) {
 		_, err = c.get("b", kv.LockExclusive)
 		require.NoError(t, err)
 		require.NoError(t, c.rollback())
-		require.Zero(t, b.replicas[0].tenure.Load().locks.Locks())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().locks.Locks())
 	})
 }
 

@@ -356,7 +356,7 @@ func TestSplit(t *testing.T) {
 		require.Equal(t, "1", <-frozen)
 		require.True(t, ts.Less(b.putNow("x", "v")), "the right side's timestamp cache")
 		synctest.Wait()
-		require.Equal(t, 1, rr.tenure.Load().locks.Locks(), "the lock moved")
+		require.Equal(t, 1, rr.leaseTerm.Load().locks.Locks(), "the lock moved")
 		require.Empty(t, got, "and is waited for on the right side")
 		require.NoError(t, c.rollback())
 		require.NoError(t, <-got)
@@ -424,7 +424,7 @@ func TestHostileBatches(t *testing.T) {
 			_, err := b.replicas[0].Send(context.Background(), &kv.BatchRequest{Requests: reqs})
 			require.ErrorAs(t, err, new(*kv.InvalidRequestError), "%T", reqs)
 		}
-		require.Zero(t, b.replicas[0].tenure.Load().latches.Held())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().latches.Held())
 	})
 }
 

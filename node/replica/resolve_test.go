@@ -95,6 +95,6 @@ func TestLocksAreReleasedWithoutASearch(t *testing.T) {
 			Status: kv.TxnAborted, LocksOnly: true, Partly: true}}})
 		require.NoError(t, err)
 		require.Empty(t, br.Responses[0].(*kv.ResolveIntentResponse).Rest)
-		require.Zero(t, b.replicas[0].tenure.Load().locks.Locks())
+		require.Zero(t, b.replicas[0].leaseTerm.Load().locks.Locks())
 	})
 }

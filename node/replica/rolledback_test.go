@@ -54,7 +54,7 @@ func TestRolledBackWritesStayLockedUntilTheCommitShows(t *testing.T) {
 						}
 						require.False(t, (<-locked).Less(ahead), "the row was free before the commit shows")
 						require.Eventually(t, func() bool {
-							return b.replicas[0].tenure.Load().locks.Locks()+b.replicas[1].tenure.Load().locks.Locks() == 1
+							return b.replicas[0].leaseTerm.Load().locks.Locks()+b.replicas[1].leaseTerm.Load().locks.Locks() == 1
 						},
 							time.Second, time.Millisecond, "locks of the holder remain")
 					})

@@ -21,7 +21,7 @@ type LeaseStatus struct {
 	// Valid: this node is leader, a quorum supports it in Term and its current epoch, and an
 	// entry of Term was applied (SAFETY S2 a-c).
 	Valid bool
-	// Term is the raft term; it names the tenure of a leaseholder.
+	// Term is the raft term; it names the lease term of a leaseholder.
 	Term uint64
 	// ReadLimit is h + D: nothing later is served (S2 d).
 	ReadLimit hlc.Timestamp
@@ -55,8 +55,8 @@ type Group interface {
 	// caller holds latches that outlive the command (S6). It may be called concurrently.
 	Propose(ctx context.Context, cmd *raftcmd.Command) (Result, error)
 	// LookupCommand returns what cmd.Outcome held, if the command with this ID was applied
-	// recently (S12). If not, commands born up to horizon may have been applied and forgotten.
-	LookupCommand(id [16]byte) (outcome []byte, applied bool, horizon int64)
+	// recently (S12). If not, commands issued up to dedupLowWater may have been applied and forgotten.
+	LookupCommand(id [16]byte) (outcome []byte, applied bool, dedupLowWater int64)
 	// Preceding returns the term of the newest entry applied before the first one of the current
 	// term, without those that this replica led itself: no other one has served since.
 	Preceding() uint64

@@ -25,7 +25,7 @@ type execution struct {
 	r     *Replica
 	ctx   context.Context
 	ba    *kv.BatchRequest
-	t     *tenure
+	t     *leaseTerm
 	lease LeaseStatus
 	desc  *kv.RangeDescriptor
 	shape shape
@@ -45,7 +45,7 @@ type execution struct {
 	// handedOver: latches, grants and their end belong to the command under way. From then on
 	// the request only reads this struct.
 	handedOver bool
-	fresh      bool // no earlier try of its command was applied, or can be in this tenure
+	fresh      bool // no earlier try of its command was applied, or can be in this lease term
 	waiting    bool // it waited for a lock: pushes may still look at it
 	look       bool // see execute
 	skipped    []silent
@@ -121,12 +121,12 @@ func (x *execution) send() (*kv.BatchResponse, error) {
 
 // observe forwards the clock to the sender's reading (S1).
 func (r *Replica) observe(ctx context.Context, ba *kv.BatchRequest) error {
-	if ba.ClockReading.IsEmpty() && ba.CommandBirth == 0 {
+	if ba.ClockReading.IsEmpty() && ba.CommandIssuedAt == 0 {
 		return nil
 	}
 	clock := r.cfg.Clock
-	// A birth from the far future would raise the horizon of S12 above everybody else's.
-	ahead, beyond := clock.Ahead(hlc.Timestamp{WallNanos: max(ba.ClockReading.WallNanos, ba.CommandBirth)})
+	// An issue time from the far future would raise the low-water mark of S12 above everybody else's.
+	ahead, beyond := clock.Ahead(hlc.Timestamp{WallNanos: max(ba.ClockReading.WallNanos, ba.CommandIssuedAt)})
 	if beyond { // the sender tries again until its clock is right, or its node has stopped
 		return &kv.UnavailableError{RangeID: r.RangeID(), Detail: fmt.Sprintf(
 			"the clock of node %d is %s ahead of this node's, more than %s; check its time source", ba.Gateway, ahead, 2*clock.MaxOffset())}
@@ -181,14 +181,14 @@ func (x *execution) run() (*kv.BatchResponse, error) {
 		// REQUIRES: S12. Before anything that can refuse the batch: the answer is that of the
 		// earlier try, if that one was applied.
 		if x.shape.write && x.ba.CommandID != ([16]byte{}) {
-			outcome, applied, horizon := x.r.cfg.Group.LookupCommand(x.ba.CommandID)
+			outcome, applied, dedupLowWater := x.r.cfg.Group.LookupCommand(x.ba.CommandID)
 			switch {
 			case applied:
 				return x.again(outcome)
-			case !x.fresh && x.ba.CommandBirth <= horizon:
-				return nil, &kv.CommandExpiredError{RangeID: x.desc.RangeID, Birth: x.ba.CommandBirth, Horizon: horizon}
+			case !x.fresh && x.ba.CommandIssuedAt <= dedupLowWater:
+				return nil, &kv.CommandExpiredError{RangeID: x.desc.RangeID, IssuedAt: x.ba.CommandIssuedAt, DedupLowWater: dedupLowWater}
 			}
-			// All of earlier tenures is applied, and in this one the other tries wait for this one to
+			// All of earlier lease terms is applied, and in this one the other tries wait for this one to
 			// end or hold its latches: from here on the answer can't get old, however long this waits.
 			x.fresh = true
 		}
@@ -589,8 +589,8 @@ func (x *execution) replicate(env *eval.Env, res *eval.Result, br *kv.BatchRespo
 		cmd.Outcome = encodeOutcome(x.ba, br, len(res.Rest) > 0)
 		// Not the request's, which may have waited for longer than the range remembers. What later
 		// tries carry is no later than this. REQUIRES: it was read before the lease was looked at (serve): a
-		// clock that steps ends the lease, and must not move the range's horizon.
-		cmd.Birth = max(x.ba.CommandBirth, env.Now.WallNanos)
+		// clock that steps ends the lease, and must not move the range's low-water mark.
+		cmd.IssuedAt = max(x.ba.CommandIssuedAt, env.Now.WallNanos)
 	}
 	p := &proposed{x: x, res: res, done: make(chan error, 1)}
 	x.handedOver = true // p finishes

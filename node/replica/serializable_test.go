@@ -337,7 +337,7 @@ func runWorkload(t *testing.T, seed uint64, multi bool, faults bool) {
 	time.Sleep(time.Second)
 	require.Empty(t, b.cleanup())
 	for _, r := range b.replicas {
-		require.Zero(t, r.tenure.Load().latches.Held())
+		require.Zero(t, r.leaseTerm.Load().latches.Held())
 	}
 	t.Logf("seed %d: %d committed, failed %v, pushes %d", seed, w.done, w.fails, b.count("PushTxn"))
 }

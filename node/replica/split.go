@@ -13,12 +13,12 @@ import (
 
 // Frozen is a range in which nothing is evaluated: the exclusive latch of a split or merge (S20).
 type Frozen struct {
-	// Term is the tenure's: the command must carry it (S5).
+	// Term is the lease term's: the command must carry it (S5).
 	Term uint64
 	// HighWater is the highest timestamp at which anything was read, or promised closed.
 	HighWater hlc.Timestamp
 
-	t     *tenure
+	t     *leaseTerm
 	g     *concurrency.LatchGuard
 	limit hlc.Timestamp // the lease's
 }
@@ -77,13 +77,13 @@ type SplitState struct {
 // belongs to the right ones is returned. On a leaseholder the range is frozen meanwhile. locks is what
 // LocksFrom returned there, in the term of the split's entry.
 //
-// A tenure of an earlier term counts for nothing: this node has not noticed yet that it was deposed, and
+// An earlier lease term counts for nothing: this node has not noticed yet that it was deposed, and
 // others have served since.
 //
 // Locks that can't be read are lost. They are no reason to stop: every other replica has the same in its log.
 func (r *Replica) OnSplit(left, right kv.RangeDescriptor, term uint64, locks []byte) *SplitState {
 	r.OnDescriptor(left)
-	if t := r.tenure.Load(); t != nil && t.term == term {
+	if t := r.leaseTerm.Load(); t != nil && t.term == term {
 		l := t.leaves(beforeFirstTerm, right.Generation)
 		l.locks = t.locks.Split(right.Start)
 		l.lockAfter = max(l.lockAfter, t.locks.FreeAfter().WallNanos)
@@ -129,8 +129,8 @@ func (r *Replica) InheritSplit(s *SplitState) {
 	}
 }
 
-// install adds what was read to a tenure.
-func (s *SplitState) install(t *tenure) {
+// install adds what was read to a lease term.
+func (s *SplitState) install(t *leaseTerm) {
 	if s.from != nil {
 		t.tscache.RaiseLowWater(s.lowWater)
 		t.tscache.Inherit(s.from)

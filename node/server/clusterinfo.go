@@ -70,7 +70,7 @@ func (c *clusterInfo) Violations(ctx context.Context) ([]catalog.ViolationInfo, 
 	by := map[int64]catalog.ViolationInfo{}
 	for node, all := range c.n.Findings(ctx) {
 		for _, f := range all {
-			v := catalog.ViolationInfo{Range: int64(f.Range), Leaseholder: int32(node), Status: "being mended", Since: f.Since, Reason: f.Reason}
+			v := catalog.ViolationInfo{Range: int64(f.Range), Leaseholder: int32(node), Status: "in progress", Since: f.Since, Reason: f.Reason}
 			if f.Stuck {
 				v.Status = "stuck"
 			}

@@ -12,13 +12,13 @@ import (
 	"github.com/atolldb/atoll/node/store/closedts"
 )
 
-// pastReads says what replicas without the lease can answer. It implements session.PastReads.
-type pastReads struct{ n *host.Node }
+// historicalReads says what replicas without the lease can answer. It implements session.HistoricalReads.
+type historicalReads struct{ n *host.Node }
 
-var _ session.PastReads = pastReads{}
+var _ session.HistoricalReads = historicalReads{}
 
-// FollowerLag implements session.PastReads.
-func (p pastReads) FollowerLag(tables []keys.Key) time.Duration {
+// FollowerLag implements session.HistoricalReads.
+func (p historicalReads) FollowerLag(tables []keys.Key) time.Duration {
 	fresh := len(tables) > 0
 	for _, k := range tables {
 		fresh = fresh && p.n.Store.FollowerReads(k)
@@ -29,8 +29,8 @@ func (p pastReads) FollowerLag(tables []keys.Key) time.Duration {
 // maxFreshest bounds the ranges that are asked how fresh they are for one statement.
 const maxFreshest = 64
 
-// Freshest implements session.PastReads.
-func (p pastReads) Freshest(ctx context.Context, spans []keys.Span) (hlc.Timestamp, error) {
+// Freshest implements session.HistoricalReads.
+func (p historicalReads) Freshest(ctx context.Context, spans []keys.Span) (hlc.Timestamp, error) {
 	var oldest hlc.Timestamp
 	asked := 0
 	for _, sp := range spans {

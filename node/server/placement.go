@@ -149,7 +149,7 @@ func overlap(r *catalog.RangeInfo, spans []policies.Span) (at []byte, ok bool) {
 func previewRange(r *catalog.RangeInfo, rule int) allocator.Range {
 	out := allocator.Range{ID: allocator.RangeID(r.ID), Rule: rule, Leaseholder: allocator.NodeID(r.Leaseholder), LeaseFor: longTime, Bytes: r.Bytes}
 	for _, rep := range r.Replicas {
-		a := allocator.Replica{Node: allocator.NodeID(rep.Node), Distrusted: rep.Problem != "", CaughtUp: true}
+		a := allocator.Replica{Node: allocator.NodeID(rep.Node), Quarantined: rep.Problem != "", CaughtUp: true}
 		switch {
 		case rep.Witness && rep.Voter:
 			a.Type = allocator.Witness

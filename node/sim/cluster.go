@@ -327,7 +327,7 @@ func (s *sim) tune(c *store.Config) {
 	c.ShortLog, c.RememberIDs = s.shape.shortLog, s.shape.remember
 	c.CompareEvery = s.shape.compare
 	c.ClosedLag = s.shape.closedLag
-	c.PlantNoHorizon = s.opts.Plant.NoHorizon
+	c.PlantNoDedupLowWater = s.opts.Plant.NoDedupLowWater
 	c.PlantEarlyFollowers = s.opts.Plant.EarlyFollowers
 	c.Pause, c.Limits = s.pause, s.shape.limits
 	c.Planted, c.PlantSkipTermCheck = s.opts.Plant.Requests, s.opts.Plant.SkipTermCheck

@@ -81,18 +81,18 @@ func (f Focus) placed() bool { return f == FocusPolicies || f == FocusWitness }
 
 // Plant is a set of deliberate bugs.
 type Plant struct {
-	Raftnet        raftnet.Planted
-	Requests       eval.Planted
-	Txn            txn.Planted
-	UnsyncedLog    bool // StoreLogs returns early (S15)
-	SkipTermCheck  bool // S5
-	NoHorizon      bool // S12
-	EarlyFollowers bool // S24
-	ShortTail      bool // S22
-	SilentClocks   bool // S7: snapshots count as settled though nobody read the clocks
-	NoDiskWatch    bool // nodes whose disk does not answer keep their leases
-	NoDrain        bool // S27: schema changes do not wait for nodes that use older versions
-	KeptEntries    bool // deleted rows keep their index entries
+	Raftnet         raftnet.Planted
+	Requests        eval.Planted
+	Txn             txn.Planted
+	UnsyncedLog     bool // StoreLogs returns early (S15)
+	SkipTermCheck   bool // S5
+	NoDedupLowWater bool // S12
+	EarlyFollowers  bool // S24
+	ShortTail       bool // S22
+	SilentClocks    bool // S7: snapshots count as settled though nobody read the clocks
+	NoDiskWatch     bool // nodes whose disk does not answer keep their leases
+	NoDrain         bool // S27: schema changes do not wait for nodes that use older versions
+	KeptEntries     bool // deleted rows keep their index entries
 }
 
 // shape is what a seed decides about a cluster before it starts.

@@ -28,21 +28,21 @@ type members struct {
 	quarantined []quarantined // what leaseholders logged
 }
 
-// quarantined is a replica that a leaseholder distrusts.
+// quarantined is a replica that a leaseholder has taken out of service.
 type quarantined struct {
 	rangeID keys.RangeID
 	node    keys.NodeID
 	what    string
 }
 
-// distrusted takes note of a quarantine. Nodes call it from their log.
-func (m *members) distrusted(q quarantined) {
+// noteQuarantine takes note of a quarantine. Nodes call it from their log.
+func (m *members) noteQuarantine(q quarantined) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.quarantined = append(m.quarantined, q)
 }
 
-// justifyQuarantines checks that only replicas of ranges with the flipped byte were distrusted, and those
+// justifyQuarantines checks that only replicas of ranges with the flipped byte were quarantined, and those
 // of a node whose disk went back in time.
 func (s *sim) justifyQuarantines() {
 	s.noteSuspects()

@@ -29,7 +29,7 @@ var planted = []struct {
 	// Commands are applied in another term than they were evaluated in (S5).
 	{"SkippedTermCheck", FocusTransfers, Plant{SkipTermCheck: true}, 17},
 	// Late tries of commands that a range has forgotten are applied again (S12).
-	{"NoHorizon", FocusRetries, Plant{NoHorizon: true}, 3},
+	{"NoDedupLowWater", FocusRetries, Plant{NoDedupLowWater: true}, 3},
 	// Replicas answer historical reads before they have applied it (S24).
 	{"EarlyFollowers", FocusPast, Plant{EarlyFollowers: true}, 2},
 	// Commits don't ask whether their row locks were lost (S26).

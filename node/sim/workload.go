@@ -72,7 +72,7 @@ type Stats struct {
 	Leases                                 int   // that changed hands
 	Snapshots                              int64 // that were asked to be installed
 	Merges                                 int   // that were asked for, and made
-	Quarantined                            int   // replicas that leaseholders distrusted
+	Quarantined                            int   // replicas that leaseholders quarantined
 	SQL                                    sqlStats
 }
 

@@ -27,7 +27,7 @@ func (s *Store) led(rr *replica.Replica) (*rep, error) {
 	if r == nil {
 		return nil, &kv.RangeNotFoundError{RangeID: rr.RangeID(), Node: s.cfg.Node}
 	}
-	if _, ok := r.leads(); !ok || r.distrusted.Load() {
+	if _, ok := r.leads(); !ok || r.inQuarantine.Load() {
 		return nil, &kv.NotLeaseholderError{RangeID: r.rangeID, Leaseholder: r.trans.Leader(), Desc: r.desc(), Reason: "this node does not hold the lease"}
 	}
 	return r, nil
@@ -132,7 +132,7 @@ func (s *Store) split(ctx context.Context, r *rep, rr *replica.Replica, at keys.
 func newID() raftcmd.ID { return raftcmd.ID(uuid.New()) }
 
 // command returns a command of the store's own, to be proposed once. It has no ID: what keeps it from
-// being applied twice is the descriptor's generation, and a horizon in the future, which a merge
+// being applied twice is the descriptor's generation, and a low-water mark in the future, which a merge
 // leaves for a moment (S12, S20), must not stop it.
 func (s *Store) command(term uint64) *raftcmd.Command {
 	return &raftcmd.Command{Term: term, Proposer: s.cfg.Node}
@@ -227,7 +227,7 @@ func (s *Store) transfer(ctx context.Context, r *rep, target keys.NodeID, why st
 	if target == s.cfg.Node {
 		return nil
 	}
-	if f := r.frozen.Load(); f != nil && !r.distrusted.Load() {
+	if f := r.frozen.Load(); f != nil && !r.inQuarantine.Load() {
 		return &kv.InvalidRequestError{Detail: fmt.Sprintf("range %d is being merged into range %d: its lease stays where it is; try again", r.rangeID, f.Left)}
 	}
 	rd, ok := r.desc().Replica(target)
@@ -236,7 +236,7 @@ func (s *Store) transfer(ctx context.Context, r *rep, target keys.NodeID, why st
 	}
 	// The node that chose the target may not have known yet, or has waited since. A replica that must not serve
 	// has no choice (moveLease).
-	if s.cfg.Draining(target) && !r.distrusted.Load() && !r.witness {
+	if s.cfg.Draining(target) && !r.inQuarantine.Load() && !r.witness {
 		return &kv.InvalidRequestError{Detail: fmt.Sprintf("node %d takes no lease, for it drains or its disk does not answer; choose another node for range %d, or wait until it is back", target, r.rangeID)}
 	}
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)

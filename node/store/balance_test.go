@@ -15,7 +15,7 @@ func TestLeasesSpreadAndStay(t *testing.T) {
 	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events = d.take }, "a", "b", "c")
 		client := c.nodes[0]
 		require.NoError(t, client.put(t.Context(), tkey(0), "x"))

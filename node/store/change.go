@@ -88,16 +88,16 @@ func (s *Store) followConfig(ctx context.Context, r *rep) error {
 	d := st.Desc.Clone()
 	d.Generation++
 	d.Replicas = nil
-	distrust := map[keys.ReplicaID]kv.Quarantine{}
+	enterQuarantine := map[keys.ReplicaID]kv.Quarantine{}
 	for _, rd := range st.Desc.Replicas {
-		distrust[rd.Replica] = rd.Quarantine
+		enterQuarantine[rd.Replica] = rd.Quarantine
 	}
 	for _, sv := range st.Config.Servers {
 		node, id, err := raftnet.ParseServerID(sv.ID)
 		if err != nil {
 			return err
 		}
-		rd := kv.ReplicaDescriptor{Node: node, Replica: id, Quarantine: distrust[id]}
+		rd := kv.ReplicaDescriptor{Node: node, Replica: id, Quarantine: enterQuarantine[id]}
 		if rd.Type, err = replicaType(sv); err != nil {
 			return err
 		}

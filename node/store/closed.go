@@ -17,7 +17,7 @@ import (
 // (S23), or whose group does not run, may serve nothing.
 func (r *rep) closedState() replica.ClosedState {
 	g := r.group.Load()
-	if g == nil || r.distrusted.Load() || r.witness { // a witness has no data (S22)
+	if g == nil || r.inQuarantine.Load() || r.witness { // a witness has no data (S22)
 		return replica.ClosedState{}
 	}
 	instance := g.Raft() // another one after each snapshot
@@ -54,7 +54,7 @@ func (s *Store) closeRanges(fresh bool, target hlc.Timestamp, add func(keys.Node
 	}
 	for _, r := range s.all() {
 		rr, g := r.replica.Load(), r.group.Load()
-		if rr == nil || g == nil || r.distrusted.Load() {
+		if rr == nil || g == nil || r.inQuarantine.Load() {
 			continue
 		}
 		d := rr.Desc()

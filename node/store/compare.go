@@ -77,7 +77,7 @@ func (s *Store) nextToCompare(due map[keys.RangeID]time.Time, now time.Time) *re
 			at = now.Add(time.Duration(rand.Int64N(int64(s.cfg.CompareEvery))))
 			due[r.rangeID] = at
 		}
-		if _, leads := r.leads(); !leads || r.distrusted.Load() || at.After(now) {
+		if _, leads := r.leads(); !leads || r.inQuarantine.Load() || at.After(now) {
 			continue
 		}
 		if next == nil || at.Before(due[next.rangeID]) {
@@ -112,9 +112,9 @@ type survey struct {
 	sums  map[keys.ReplicaID][32]byte // of those that answered
 }
 
-// judge returns the replicas that differ from a majority of the voters; undecided means that some
+// judge returns the replicas that differ from a majority of the voters; noMajority means that some
 // differ and no majority agrees. Quarantined replicas have no say, and are not named again.
-func (v *survey) judge() (odd []kv.ReplicaDescriptor, undecided bool) {
+func (v *survey) judge() (odd []kv.ReplicaDescriptor, noMajority bool) {
 	agree := map[[32]byte]int{}
 	voters, differ := 0, map[[32]byte]bool{}
 	for _, rd := range v.desc.Replicas {
@@ -156,8 +156,8 @@ func (s *Store) survey(ctx context.Context, r *rep) (*survey, error) {
 	v := &survey{desc: r.desc().Clone(), sums: map[keys.ReplicaID][32]byte{}}
 	cmd := s.command(term)
 	cmd.ID, cmd.Digest = newID(), true
-	_, _, horizon := r.LookupCommand(cmd.ID)
-	cmd.Birth = max(s.cfg.Clock.Now().WallNanos, horizon+1) // a merge leaves it in the future for a moment (S20)
+	_, _, dedupLowWater := r.LookupCommand(cmd.ID)
+	cmd.IssuedAt = max(s.cfg.Clock.Now().WallNanos, dedupLowWater+1) // a merge leaves it in the future for a moment (S20)
 	if _, err := r.Propose(ctx, cmd); err != nil {
 		return nil, proposeError(err)
 	}
@@ -214,9 +214,9 @@ func (s *Store) askDigest(ctx context.Context, node keys.NodeID, id raftcmd.ID, 
 
 // settleSurvey acts on what a survey has found.
 func (s *Store) settleSurvey(ctx context.Context, r *rep, v *survey) error {
-	odd, undecided := v.judge()
-	r.undecided.Store(undecided)
-	if undecided {
+	odd, noMajority := v.judge()
+	r.noMajority.Store(noMajority)
+	if noMajority {
 		s.metrics.mismatches.Inc()
 		s.logger.Error("the replicas of a range differ and no majority of its voters agrees: nothing is removed. Find out which copy is right, and decommission the nodes of the others",
 			"range", r.rangeID, "index", v.index, "digests", v.String())
@@ -233,8 +233,8 @@ func (s *Store) settleSurvey(ctx context.Context, r *rep, v *survey) error {
 	if err != nil {
 		return err
 	}
-	confirmed, undecided := again.judge()
-	r.undecided.Store(undecided)
+	confirmed, noMajority := again.judge()
+	r.noMajority.Store(noMajority)
 	var errs []error
 	for _, rd := range odd {
 		if !slices.ContainsFunc(confirmed, func(o kv.ReplicaDescriptor) bool { return o.Replica == rd.Replica }) {
@@ -288,7 +288,7 @@ func (s *Store) Checksum(ctx context.Context, rr *replica.Replica, _ *kv.Checksu
 	if err != nil {
 		return nil, err
 	}
-	if odd, undecided := v.judge(); undecided || len(odd) > 0 {
+	if odd, noMajority := v.judge(); noMajority || len(odd) > 0 {
 		s.spawn(func() {
 			ctx, cancel := context.WithTimeout(s.ctx, 6*digestWait)
 			defer cancel()

@@ -128,8 +128,8 @@ type Config struct {
 	PlantSkipTermCheck bool
 	// Planted are such bugs in the way of requests.
 	Planted eval.Planted
-	// PlantNoHorizon is another one (breaks S12).
-	PlantNoHorizon bool
+	// PlantNoDedupLowWater is another one (breaks S12).
+	PlantNoDedupLowWater bool
 	// PlantEarlyFollowers is another one: replicas serve closed timestamps before they have applied
 	// what was written below (breaks S24).
 	PlantEarlyFollowers bool

@@ -65,7 +65,7 @@ func (s *Store) whyAway(r *rep) string {
 	switch {
 	case r.witness:
 		return "its replica is a witness"
-	case r.distrusted.Load():
+	case r.inQuarantine.Load():
 		return "its replica is quarantined"
 	case s.draining.Load():
 		return "it drains"

@@ -15,20 +15,20 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 )
 
-// diary collects what all nodes record.
-type diary struct {
+// eventLog collects what all nodes record.
+type eventLog struct {
 	mu  sync.Mutex
 	all []string
 }
 
-func (d *diary) take(e events.Event) {
+func (d *eventLog) take(e events.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.all = append(d.all, fmt.Sprintf("%s r%d n%d: %s: %s", e.Kind, e.RangeID, e.Other, e.What, e.Cause))
 }
 
 // since returns what was recorded of a range after the first n.
-func (d *diary) since(n int, of keys.RangeID) string {
+func (d *eventLog) since(n int, of keys.RangeID) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var out []string
@@ -41,13 +41,13 @@ func (d *diary) since(n int, of keys.RangeID) string {
 }
 
 // after returns what was recorded after the first n.
-func (d *diary) after(n int) string {
+func (d *eventLog) after(n int) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return strings.Join(d.all[n:], "\n")
 }
 
-func (d *diary) len() int {
+func (d *eventLog) len() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return len(d.all)
@@ -57,7 +57,7 @@ func (d *diary) len() int {
 func TestEventsSayWhatHappenedAndWhy(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events = d.take }, "a", "b", "c")
 		client := c.nodes[0]
 		require.NoError(t, client.put(t.Context(), tkey(0), "x"))

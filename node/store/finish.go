@@ -23,10 +23,10 @@ const (
 
 // finishing is what a range knows of the searches for abandoned transactions.
 type finishing struct {
-	running  atomic.Bool
-	clean    atomic.Int64       // after how many commands no intent or record was left, plus one
-	pause    atomic.Int64       // until the next search, after one that failed
-	troubles map[string]trouble // the running search owns it
+	running atomic.Bool
+	clean   atomic.Int64             // after how many commands no intent or record was left, plus one
+	pause   atomic.Int64             // until the next search, after one that failed
+	streaks map[string]failureStreak // the running search owns it
 }
 
 // finishSoon starts a search for abandoned transactions in a range if it is due and one may run.
@@ -58,7 +58,7 @@ func (s *Store) finishSoon(r *rep, now time.Time, commands int64) {
 		} else {
 			f.pause.Store(int64(min(2*max(txnsEvery, time.Duration(f.pause.Load())), txnsPatience*txnsEvery)))
 		}
-		s.account(r, &f.troubles, "finish abandoned transactions", err)
+		s.account(r, &f.streaks, "finish abandoned transactions", err)
 	}) {
 		done()
 	}

@@ -35,7 +35,7 @@ func (s *Store) gcRange(r *rep) gc.Range {
 	return gc.Range{ID: r.rangeID, Span: keys.Span{Key: dataStart(&d), EndKey: d.End},
 		Threshold: func() hlc.Timestamp { return r.replica.Load().GCThreshold() },
 		Send: func(ctx context.Context, req *kv.GCRequest) error {
-			h := kv.Header{RangeID: r.rangeID, Generation: d.Generation, CommandID: newID(), CommandBirth: s.cfg.Clock.Now().WallNanos, Gateway: s.cfg.Node}
+			h := kv.Header{RangeID: r.rangeID, Generation: d.Generation, CommandID: newID(), CommandIssuedAt: s.cfg.Clock.Now().WallNanos, Gateway: s.cfg.Node}
 			_, err := s.Send(ctx, &kv.BatchRequest{Header: h, Requests: []kv.Request{req}})
 			return err
 		}}

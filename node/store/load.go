@@ -272,10 +272,10 @@ const hotSpotEvery = 10 * time.Minute
 // hotSpot records a load that no split can divide. It runs in the goroutine that works on the range.
 func (s *Store) hotSpot(r *rep, key keys.Key, rate float64) {
 	now := time.Now()
-	if now.Sub(r.hotSaid) < hotSpotEvery {
+	if now.Sub(r.hotSpotWarned) < hotSpotEvery {
 		return
 	}
-	r.hotSaid = now
+	r.hotSpotWarned = now
 	s.metrics.hotSpots.Inc()
 	s.recordHotSpot(r.rangeID, fmt.Sprintf("a hot spot near %s: %.0f batches a second from other nodes", key.Pretty(), rate),
 		"its load is for one key, or moves on along the keys, so that no split divides it")

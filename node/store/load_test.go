@@ -92,7 +92,7 @@ func TestSplitKeyDividesTheLoad(t *testing.T) {
 func TestBusyRangeIsSplit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		told := &diary{}
+		told := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.MaxRangeBatches, cfg.Events = 30, told.take }, "a", "b", "c")
 		l := c.leaseholder(2)
 		for i := range 100 {

@@ -120,7 +120,7 @@ func (s *Store) look(r *rep, now time.Time, slots *semaphore.Weighted, planned m
 		ctx, cancel := context.WithTimeout(s.ctx, workTimeout)
 		defer cancel()
 		for _, j := range jobs {
-			s.complain(r, j.name, j.do(ctx, r))
+			s.noteResult(r, j.name, j.do(ctx, r))
 		}
 	})
 	if !ok {
@@ -144,35 +144,35 @@ type job struct {
 	do   func(context.Context, *rep) error
 }
 
-// trouble is a kind of work on a range that fails again and again: since when, when it did last, and
-// when that was mentioned last.
-type trouble struct{ since, last, said time.Time }
+// failureStreak is a run of failures of one kind of work on a range: when it began, when the work last failed,
+// and when the store last warned of it.
+type failureStreak struct{ since, last, said time.Time }
 
-// troubleAfter is for how long work on a range may fail before it is mentioned, and how often it is
-// mentioned then. What has not failed for as long begins anew.
-const troubleAfter = time.Minute
+// warnAfter is how long work on a range may fail before the store warns, and how often it warns then. A pause
+// of that length ends a streak.
+const warnAfter = time.Minute
 
-// maxTroubles is how many troubles are mentioned per troubleAfter: an outage is one for all ranges.
-const maxTroubles = 10
+// maxWarnings bounds the warnings of the whole store per warnAfter: in an outage all ranges fail.
+const maxWarnings = 10
 
-// maySay reports whether another trouble may be mentioned.
-func (s *Store) maySay(now time.Time) bool {
+// allowWarning rate-limits warnings of repeated failures to maxWarnings per warnAfter.
+func (s *Store) allowWarning(now time.Time) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if now.Sub(s.said.since) >= troubleAfter {
+	if now.Sub(s.said.since) >= warnAfter {
 		s.said.since, s.said.n = now, 0
 	}
 	s.said.n++
-	return s.said.n <= maxTroubles
+	return s.said.n <= maxWarnings
 }
 
-// complain keeps account of what fails. It runs in the goroutine that works on the range.
-func (s *Store) complain(r *rep, name string, err error) { s.account(r, &r.troubles, name, err) }
+// noteResult records the result of work on a range. It runs in the goroutine that works on the range.
+func (s *Store) noteResult(r *rep, name string, err error) { s.account(r, &r.streaks, name, err) }
 
-// account is complain for those who keep an account of their own.
-func (s *Store) account(r *rep, troubles *map[string]trouble, name string, err error) {
+// account is noteResult for work that runs in a goroutine of its own, with its own streaks.
+func (s *Store) account(r *rep, streaks *map[string]failureStreak, name string, err error) {
 	if err == nil {
-		delete(*troubles, name)
+		delete(*streaks, name)
 		return
 	}
 	if s.ctx.Err() != nil {
@@ -180,22 +180,22 @@ func (s *Store) account(r *rep, troubles *map[string]trouble, name string, err e
 	}
 	s.metrics.failures.Inc()
 	now := time.Now()
-	t, ok := (*troubles)[name]
-	if !ok || now.Sub(t.last) >= troubleAfter {
-		t = trouble{since: now, said: now}
+	t, ok := (*streaks)[name]
+	if !ok || now.Sub(t.last) >= warnAfter {
+		t = failureStreak{since: now, said: now}
 	}
 	t.last = now
-	if now.Sub(t.said) >= troubleAfter && s.maySay(now) {
+	if now.Sub(t.said) >= warnAfter && s.allowWarning(now) {
 		t.said = now
 		s.logger.Warn("work on a range fails again and again; it is tried on", "range", r.rangeID, "work", name,
 			"seconds", int(now.Sub(t.since).Seconds()), "err", err)
 	} else {
 		s.logger.Debug("work on a range failed and is tried again", "range", r.rangeID, "work", name, "err", err)
 	}
-	if *troubles == nil {
-		*troubles = map[string]trouble{}
+	if *streaks == nil {
+		*streaks = map[string]failureStreak{}
 	}
-	(*troubles)[name] = t
+	(*streaks)[name] = t
 }
 
 // jobs returns what is due. It runs in the maintenance goroutine, and only while no job of
@@ -222,7 +222,7 @@ func (s *Store) jobs(r *rep, now time.Time, planned map[keys.RangeID]due) []job 
 		return nil
 	}
 	r.q.leaderless = time.Time{}
-	if r.distrusted.Load() {
+	if r.inQuarantine.Load() {
 		return []job{{"move the lease", s.moveLease}} // all else would rest on what it holds
 	}
 	if r.frozen.Load() != nil {

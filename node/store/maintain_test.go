@@ -17,7 +17,7 @@ import (
 
 // Work that fails for a minute is mentioned, once a minute and range, and ten times a minute in all;
 // what fails now and then is not.
-func TestTroubleIsMentioned(t *testing.T) {
+func TestRepeatedFailuresAreLogged(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
@@ -31,7 +31,7 @@ func TestTroubleIsMentioned(t *testing.T) {
 		}
 		fail := func(r *rep, every time.Duration, times int) {
 			for range times {
-				s.complain(r, "repair", errors.New("no"))
+				s.noteResult(r, "repair", errors.New("no"))
 				time.Sleep(every)
 			}
 		}
@@ -41,7 +41,7 @@ func TestTroubleIsMentioned(t *testing.T) {
 		fail(r, 2*time.Second, 60)
 		require.Contains(t, log.String(), "range=7 work=repair")
 		require.Equal(t, 2, said())
-		s.complain(r, "repair", nil)
+		s.noteResult(r, "repair", nil)
 		fail(r, 2*time.Second, 29)
 		require.Zero(t, said(), "it has worked in between")
 		time.Sleep(time.Hour)
@@ -58,6 +58,6 @@ func TestTroubleIsMentioned(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 		}
-		require.Equal(t, maxTroubles, said())
+		require.Equal(t, maxWarnings, said())
 	})
 }

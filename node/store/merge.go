@@ -129,7 +129,7 @@ func (m *merge) takeLease(ctx context.Context) error {
 		}
 	}
 	for waited := time.Duration(0); waited < mergeLeaseWait; waited += 10 * time.Millisecond {
-		if _, leads := r.leads(); leads && !r.distrusted.Load() {
+		if _, leads := r.leads(); leads && !r.inQuarantine.Load() {
 			return nil
 		}
 		if !m.s.sleep(10 * time.Millisecond) {
@@ -382,7 +382,7 @@ func (s *Store) confirmFrozen(ctx context.Context, id keys.RangeID, rep keys.Rep
 	defer cancel()
 	for {
 		right, left := s.get(id), s.get(f.Left)
-		if right == nil || right.id != rep || right.distrusted.Load() || left == nil || left.distrusted.Load() {
+		if right == nil || right.id != rep || right.inQuarantine.Load() || left == nil || left.inQuarantine.Load() {
 			return fmt.Errorf("store: node %d has no trusted replica %d of range %d, or none of range %d", s.cfg.Node, rep, id, f.Left)
 		}
 		have, d := right.frozen.Load(), left.desc()
@@ -415,8 +415,8 @@ func (m *merge) propose(ctx context.Context) (*kv.RangeDescriptor, error) {
 	cmd.Merge = &raftcmd.MergeTrigger{Attempt: m.freeze.Attempt, Merged: merged, LeftGeneration: m.l.Generation, Right: m.r.RangeID,
 		// Nothing was read there since the freeze was applied here.
 		HighWater: m.right.replica.Load().Served(),
-		// No clock that a command was born by is ahead by more.
-		Horizon: m.s.cfg.Clock.Now().Add(m.s.cfg.Clock.MaxOffset()).WallNanos}
+		// No clock that a command was issued by is ahead by more.
+		DedupLowWater: m.s.cfg.Clock.Now().Add(m.s.cfg.Clock.MaxOffset()).WallNanos}
 	if _, err := m.left.Propose(ctx, cmd); err != nil {
 		return nil, err
 	}

@@ -395,30 +395,30 @@ func TestRetryAcrossTheMerge(t *testing.T) {
 			_, err = o.get(t.Context(), tkey(7))
 			require.NoError(t, err)
 		}
-		send := func(k keys.Key, id [16]byte, birth hlc.Timestamp) (int64, error) {
-			br, err := n.sender.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{CommandID: id, CommandBirth: birth.WallNanos},
+		send := func(k keys.Key, id [16]byte, issuedAt hlc.Timestamp) (int64, error) {
+			br, err := n.sender.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{CommandID: id, CommandIssuedAt: issuedAt.WallNanos},
 				Requests: []kv.Request{&kv.IncrementRequest{Key: k, Delta: 1}}})
 			if err != nil {
 				return 0, err
 			}
 			return br.Responses[0].(*kv.IncrementResponse).NewValue, nil
 		}
-		birth := n.store.cfg.Clock.Now()
+		issuedAt := n.store.cfg.Clock.Now()
 		for i, id := range [][16]byte{newID(), newID()} {
 			k := tkey(1 + 6*i)
-			v, err := send(k, id, birth)
+			v, err := send(k, id, issuedAt)
 			require.NoError(t, err)
 			require.EqualValues(t, 1, v)
 			if i == 1 {
 				_, err := n.mergeAt(t.Context(), tkey(1))
 				require.NoError(t, err)
 			}
-			v, err = send(k, id, birth)
+			v, err = send(k, id, issuedAt)
 			require.NoError(t, err)
 			require.EqualValues(t, 1, v, "it was applied once")
 		}
 		// What is as old and is not remembered is refused: a piece of a batch may have been applied, or not.
-		_, err := send(tkey(8), newID(), birth)
+		_, err := send(tkey(8), newID(), issuedAt)
 		var unknown *kv.AmbiguousError
 		require.ErrorAs(t, err, &unknown)
 		for _, o := range c.nodes {

@@ -34,7 +34,7 @@ func (s *Store) mergeJobs(r *rep, d *kv.RangeDescriptor, now time.Time) []job {
 	}
 	r.q.lastMerge = now
 	right := s.next(d, now)
-	if right == nil || right.frozen.Load() != nil || right.distrusted.Load() {
+	if right == nil || right.frozen.Load() != nil || right.inQuarantine.Load() {
 		return nil
 	}
 	rd := right.desc()

@@ -70,9 +70,9 @@ func newMetrics(reg prometheus.Registerer, s *Store) (*metrics, error) {
 		}
 	}
 	g("quarantined_replicas", "Quarantined replicas of the ranges that this node leads; they are being replaced, or can't be.",
-		count(func(r *rep) int32 { return r.untrusted.Load() }))
-	g("undecided_ranges", "Ranges led by this node whose replicas differ without a majority that agrees.", count(func(r *rep) int32 {
-		if r.undecided.Load() {
+		count(func(r *rep) int32 { return r.quarantinedCount.Load() }))
+	g("no_majority_ranges", "Ranges led by this node whose replicas differ without a majority that agrees.", count(func(r *rep) int32 {
+		if r.noMajority.Load() {
 			return 1
 		}
 		return 0

@@ -71,7 +71,7 @@ type Finding struct {
 	Range keys.RangeID
 	// Since is when this node found it first, in a row.
 	Since time.Time
-	// Stuck: nothing can be done about it now; Reason says what would help. Else it is being mended.
+	// Stuck: nothing can be done about it now; Reason says what would help. Else its repair is in progress.
 	Stuck  bool
 	Reason string
 }
@@ -231,7 +231,7 @@ func (s *Store) rangesView(v *allocator.View, rules *ruleSet, now time.Time, bus
 	receiving := map[allocator.NodeID]int{}
 	for _, r := range s.all() {
 		d := r.desc()
-		if d == nil || r.busy.Load() && !busy || r.distrusted.Load() || r.frozen.Load() != nil {
+		if d == nil || r.busy.Load() && !busy || r.inQuarantine.Load() || r.frozen.Load() != nil {
 			continue
 		}
 		if _, ok := r.leads(); !ok {
@@ -290,7 +290,7 @@ func (s *Store) rangeView(r *rep, d *kv.RangeDescriptor, now time.Time) allocato
 	out.ReplicaCPU, out.LeaseCPU = r.load.cost()
 	for _, rd := range d.Replicas {
 		_, gone := r.gone.Load(rd.Replica)
-		rep := allocator.Replica{Node: allocator.NodeID(rd.Node), Distrusted: rd.Quarantine != kv.Trusted || gone,
+		rep := allocator.Replica{Node: allocator.NodeID(rd.Node), Quarantined: rd.Quarantine != kv.Trusted || gone,
 			CaughtUp: rd.Node == s.cfg.Node || r.caughtUp(raftnet.ServerID(rd.Node, rd.Replica))}
 		rep.Type = AllocatorType(rd.Type)
 		out.Replicas = append(out.Replicas, rep)

@@ -17,7 +17,7 @@ import (
 func TestReplicasSpreadOverAZonesNodes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.KeepReplicas, cfg.Events = false, d.take }, "a", "b", "c")
 		client := c.nodes[0]
 		require.NoError(t, client.put(t.Context(), tkey(0), "x"))

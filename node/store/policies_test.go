@@ -75,7 +75,7 @@ func (c *testCluster) obeyed(limit time.Duration, m *policies.Map) {
 }
 
 // still waits until nothing happens any more.
-func (c *testCluster) still(d *diary) {
+func (c *testCluster) still(d *eventLog) {
 	c.t.Helper()
 	for quiet, tries := 0, 0; quiet < 3; tries++ { // minutes
 		require.Less(c.t, tries, 20, "it never ends: %s", d.after(max(0, d.len()-20)))
@@ -126,7 +126,7 @@ const everywhere = "{name: everywhere, survive: zone}"
 func TestRangesFollowTheirPolicies(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events, cfg.KeepReplicas = d.take, false }, "a", "b", "c", "d", "b")
 		stop := c.writing(c.nodes[0])
 		time.Sleep(5 * time.Second)
@@ -173,7 +173,7 @@ const (
 func TestReadOnlyZoneFollows(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events = d.take }, "a", "b", "c", "d")
 		stop := c.writing(c.nodes[0])
 		m := c.compile([]string{everywhere, readInD}, bound{10, 20, "near"})
@@ -237,9 +237,9 @@ func (c *testCluster) follows(id keys.RangeID, n *testNode) {
 	l := c.leaseholder(id)
 	v, err := l.store.survey(c.t.Context(), l.store.get(id))
 	require.NoError(c.t, err)
-	odd, undecided := v.judge()
+	odd, noMajority := v.judge()
 	require.Empty(c.t, odd)
-	require.False(c.t, undecided)
+	require.False(c.t, noMajority)
 	rd, _ := v.desc.Replica(n.id)
 	require.Contains(c.t, v.sums, rd.Replica, "its digest was asked for")
 }
@@ -249,7 +249,7 @@ func (c *testCluster) follows(id keys.RangeID, n *testNode) {
 func TestNonVoterLivesOn(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events = d.take }, "a", "b", "c", "d")
 		client := c.nodes[0]
 		m := c.compile([]string{everywhere, readInD}, bound{10, 20, "near"})

@@ -20,9 +20,9 @@ import (
 // from the log, the next leaseholder knows it, and meta and atoll.ranges show it. It serves nothing
 // and leads nobody from then on, and repair replaces it as it does one of a dead node.
 
-// complainAfter is for how long a quarantined replica may wait for its replacement without a
+// warnQuarantineAfter is for how long a quarantined replica may wait for its replacement without a
 // word, and how often it is mentioned then.
-const complainAfter = time.Minute
+const warnQuarantineAfter = time.Minute
 
 // quarantineOf returns what a descriptor says of this replica.
 func (r *rep) quarantineOf(d *kv.RangeDescriptor) kv.Quarantine {
@@ -38,9 +38,9 @@ func (r *rep) isClosed() bool {
 	return r.closed
 }
 
-// distrust ends all that this replica serves. It may be called again.
-func (r *rep) distrust(q kv.Quarantine) {
-	first := r.distrusted.CompareAndSwap(false, true)
+// enterQuarantine ends all that this replica serves. It may be called again.
+func (r *rep) enterQuarantine(q kv.Quarantine) {
+	first := r.inQuarantine.CompareAndSwap(false, true)
 	if rr := r.replica.Load(); rr != nil {
 		rr.OnLeaseLost()
 	}
@@ -76,7 +76,7 @@ func (s *Store) handOver(r *rep) {
 
 // sendSnapshot sends the replica's state to a follower, unless it is not to be trusted.
 func (r *rep) sendSnapshot(ctx context.Context, o group.Outgoing) (group.Installed, error) {
-	if r.distrusted.Load() {
+	if r.inQuarantine.Load() {
 		return group.Installed{}, fmt.Errorf("store: replica %d of range %d is quarantined and sends no snapshots", r.id, r.rangeID)
 	}
 	if err := r.mayStartLate(o); err != nil {
@@ -109,7 +109,7 @@ func (r *rep) openForgotten(log *storage.RaftLog, cause error) (*group.Group, er
 	r.s.logger.Error("a replica has lost a part of its raft log and is quarantined: it serves nothing, does not vote and waits to be replaced. Check this node's disk, and whether its files were restored or removed",
 		"range", r.rangeID, "replica", r.id, "err", cause)
 	r.trans.Mute()
-	r.distrusted.Store(true)
+	r.inQuarantine.Store(true)
 	if err := r.s.recordMute(r); err != nil {
 		return nil, err
 	}
@@ -120,11 +120,11 @@ func (r *rep) openForgotten(log *storage.RaftLog, cause error) (*group.Group, er
 // Which side is right can't be known here; this one keeps what it has, and takes no part any more.
 func (r *rep) contradicted(err error) {
 	r.trans.Mute()
-	if !r.distrusted.Load() {
+	if !r.inQuarantine.Load() {
 		r.s.logger.Error("this node and a range's leader disagree about committed writes. A node's store went back in time, or lost files: look at the logs of all nodes before one is replaced or emptied",
 			"range", r.rangeID, "replica", r.id, "err", err)
 	}
-	r.distrust(kv.LostLog)
+	r.enterQuarantine(kv.LostLog)
 }
 
 // reportQuarantine tells the range's leader that this replica is quarantined by its own finding, until
@@ -156,7 +156,7 @@ func (s *Store) onQuarantine(_ context.Context, from keys.NodeID, payload []byte
 		return nil, err
 	}
 	if r := s.get(desc.RangeID); r != nil && r.id == id {
-		r.distrust(kv.LostLog)
+		r.enterQuarantine(kv.LostLog)
 	}
 	return nil, nil
 }
@@ -216,7 +216,7 @@ func (s *Store) quarantineLost(ctx context.Context, r *rep) error {
 	return errors.Join(errs...)
 }
 
-// watchQuarantine decides what a range's untrusted replicas need. It runs in the maintenance
+// watchQuarantine decides what a range's quarantined replicas need. It runs in the maintenance
 // goroutine of the leaseholder.
 func (s *Store) watchQuarantine(r *rep, d *kv.RangeDescriptor, now time.Time) []job {
 	var bad []kv.ReplicaDescriptor
@@ -227,12 +227,12 @@ func (s *Store) watchQuarantine(r *rep, d *kv.RangeDescriptor, now time.Time) []
 			lost = lost || rd.Quarantine == kv.LostLog
 		}
 	}
-	r.untrusted.Store(int32(len(bad)))
+	r.quarantinedCount.Store(int32(len(bad)))
 	switch {
 	case len(bad) == 0:
-		r.q.complained = now
-	case now.Sub(r.q.complained) > complainAfter:
-		r.q.complained = now
+		r.q.warnedQuarantine = now
+	case now.Sub(r.q.warnedQuarantine) > warnQuarantineAfter:
+		r.q.warnedQuarantine = now
 		for _, rd := range bad {
 			s.logger.Warn("a quarantined replica has not been replaced yet. Its range needs a quorum of its other voters to be reachable, and its node or another one of its zone to be live: bring them back, or add a node in that zone",
 				"range", d.RangeID, "replica", rd.Replica, "peer", rd.Node, "reason", rd.Quarantine.String(), "peer_live", s.cfg.Support.Live(rd.Node))

@@ -18,11 +18,11 @@ import (
 func TestJudgeDigests(t *testing.T) {
 	a, b, c := [32]byte{1}, [32]byte{2}, [32]byte{3}
 	for _, tc := range []struct {
-		name      string
-		sums      map[keys.ReplicaID][32]byte
-		tweak     func(*kv.RangeDescriptor)
-		odd       []keys.ReplicaID
-		undecided bool
+		name       string
+		sums       map[keys.ReplicaID][32]byte
+		tweak      func(*kv.RangeDescriptor)
+		odd        []keys.ReplicaID
+		noMajority bool
 	}{
 		{"all equal", map[keys.ReplicaID][32]byte{1: a, 2: a, 3: a}, nil, nil, false},
 		{"one answers", map[keys.ReplicaID][32]byte{1: a}, nil, nil, false},
@@ -42,13 +42,13 @@ func TestJudgeDigests(t *testing.T) {
 		if tc.tweak != nil {
 			tc.tweak(&v.desc)
 		}
-		odd, undecided := v.judge()
+		odd, noMajority := v.judge()
 		var ids []keys.ReplicaID
 		for _, rd := range odd {
 			ids = append(ids, rd.Replica)
 		}
 		require.Equal(t, tc.odd, ids, tc.name)
-		require.Equal(t, tc.undecided, undecided, tc.name)
+		require.Equal(t, tc.noMajority, noMajority, tc.name)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestDifferingReplicaIsReplaced(t *testing.T) {
 				victim.flip(tkey(7), 1)
 				c.eventually(time.Minute, func() bool {
 					r := victim.store.get(2)
-					return r == nil || r.id != old || r.distrusted.Load()
+					return r == nil || r.id != old || r.inQuarantine.Load()
 				})
 				require.NoError(t, c.nodes[0].put(t.Context(), tkey(8), "more"))
 				c.renewed(victim, 2, old)
@@ -162,7 +162,7 @@ func TestNoMajorityAmongDigests(t *testing.T) {
 		before := c.leaseholder(2).store.get(2).desc().Clone()
 		c.nodes[0].flip(tkey(7), 1)
 		c.nodes[1].flip(tkey(7), 2)
-		c.eventually(time.Minute, func() bool { return c.leaseholder(2).store.get(2).undecided.Load() })
+		c.eventually(time.Minute, func() bool { return c.leaseholder(2).store.get(2).noMajority.Load() })
 		time.Sleep(time.Minute)
 		require.Equal(t, before.Replicas, c.leaseholder(2).store.get(2).desc().Replicas)
 		c.close()
@@ -183,9 +183,9 @@ func TestThirdOpinionIsAskedForSoon(t *testing.T) {
 		old := victim.store.get(2).id
 		victim.flip(tkey(7), 1)
 		away.kill()
-		c.eventually(2*time.Hour, func() bool { return l.store.get(2).undecided.Load() })
+		c.eventually(2*time.Hour, func() bool { return l.store.get(2).noMajority.Load() })
 		away.restart()
-		c.eventually(5*time.Minute, func() bool { return !l.store.get(2).undecided.Load() })
+		c.eventually(5*time.Minute, func() bool { return !l.store.get(2).noMajority.Load() })
 		c.renewed(victim, 2, old)
 		c.close()
 	})
@@ -314,7 +314,7 @@ func TestForgottenWritesDoNotMix(t *testing.T) {
 		require.NoError(t, <-started)
 		require.NoError(t, b.put(t.Context(), tkey(1), "new"))
 		a.restart()
-		c.eventually(time.Minute, func() bool { r := a.store.get(2); return r == nil || r.id != old || r.distrusted.Load() })
+		c.eventually(time.Minute, func() bool { r := a.store.get(2); return r == nil || r.id != old || r.inQuarantine.Load() })
 		c.renewed(a, 2, old)
 		for _, n := range c.nodes {
 			for i, want := range []string{"first", "new", ""} {

@@ -68,7 +68,7 @@ func (s *Store) describe(r *rep) (recovery.Replica, error) {
 			v.End, v.Generation = recovery.Key(m.End), m.Generation
 		}
 		q := r.quarantineOf(d)
-		v.Distrust, v.CorruptData = q.String(), q == kv.Differs
+		v.QuarantineReason, v.CorruptData = q.String(), q == kv.Differs
 	}
 	self := raftnet.ServerID(s.cfg.Node, r.id)
 	for _, sv := range t.Config.Servers {

@@ -62,8 +62,8 @@ type rep struct {
 		lastMerge      time.Time // a merge with the next range was thought about
 		lastFreeze     time.Time // a freeze that is left over was looked at
 
-		lastQuarantine time.Time
-		complained     time.Time // that a quarantined replica is not replaced; or there was none
+		lastQuarantine   time.Time
+		warnedQuarantine time.Time // that a quarantined replica is not replaced; or there was none
 	}
 	recordedTerm atomic.Uint64 // whose lease recordLease has written down
 	leaseSince   atomic.Int64  // when that was, Unix nanoseconds
@@ -76,23 +76,23 @@ type rep struct {
 
 	busy      atomic.Bool // a queue works on it
 	finishing finishing
-	troubles  map[string]trouble // by the kind of work; whoever is busy with the range owns it
-	// distrusted: this replica is quarantined. It serves nothing, and gives a lease away.
-	distrusted atomic.Bool
-	untrusted  atomic.Int32 // quarantined replicas of the range, as last seen by its leaseholder
-	undecided  atomic.Bool  // the last comparison found no majority
-	tails      sync.Map     // keys.ReplicaID: tail, what the range's witnesses said of their logs
-	cutShort   atomic.Bool  // this witness had to drop too much of its log, and says so until it is mended
-	atRisk     atomic.Bool  // a witness had to drop what only one failure domain has (S22)
-	size       atomic.Int64 // as last measured
-	load       load
-	hotSaid    time.Time        // when a hot spot was mentioned; whoever is busy with the range owns it
-	leaseAsked time.Time        // when the next range's lease was asked for; as hotSaid
-	wantedAt   atomic.Int64     // when the boundary at its start was still needed, Unix nanoseconds
-	metaGen    atomic.Int64     // generation that the meta record is known to have
-	follows    closedts.Tracker // what it may serve without the lease (S24)
-	gone       sync.Map         // keys.ReplicaID: members that their node has removed for good (S18)
-	// mergeFailed says until when no merge with the next range is tried, after one that failed; as hotSaid.
+	streaks   map[string]failureStreak // by the kind of work; whoever is busy with the range owns it
+	// inQuarantine: this replica serves nothing, and gives a lease away.
+	inQuarantine     atomic.Bool
+	quarantinedCount atomic.Int32 // quarantined replicas of the range, as last seen by its leaseholder
+	noMajority       atomic.Bool  // the last comparison found no majority
+	tails            sync.Map     // keys.ReplicaID: tail, what the range's witnesses said of their logs
+	cutShort         atomic.Bool  // this witness had to drop too much of its log, and says so until it is repaired
+	atRisk           atomic.Bool  // a witness had to drop what only one failure domain has (S22)
+	size             atomic.Int64 // as last measured
+	load             load
+	hotSpotWarned    time.Time        // when a hot spot was mentioned; whoever is busy with the range owns it
+	leaseAsked       time.Time        // when the next range's lease was asked for; as hotSpotWarned
+	wantedAt         atomic.Int64     // when the boundary at its start was still needed, Unix nanoseconds
+	metaGen          atomic.Int64     // generation that the meta record is known to have
+	follows          closedts.Tracker // what it may serve without the lease (S24)
+	gone             sync.Map         // keys.ReplicaID: members that their node has removed for good (S18)
+	// mergeFailed says until when no merge with the next range is tried, after one that failed; as hotSpotWarned.
 	mergeFailed struct {
 		until time.Time
 		pause time.Duration
@@ -172,7 +172,7 @@ func (s *Store) startFrom(rec replicaRecord, st *group.State, inherited *replica
 	}
 	if rec.state == recordMute {
 		r.trans.Mute()
-		r.distrusted.Store(true)
+		r.inQuarantine.Store(true)
 	}
 	if st.Initialized() {
 		r.initialize(st)
@@ -215,7 +215,7 @@ func (r *rep) open(log *storage.RaftLog, forgotten bool) (*group.Group, error) {
 		Transport: r.trans, Bind: r.trans.SetRaft, Lease: r.transportLease, Led: r.trans.Led, Events: r,
 		OnLead: r.onLead, OnLost: r.onLost, SendSnapshot: r.sendSnapshot, Forgotten: forgotten, OnForgotten: r.contradicted,
 		OnFatal: c.OnFatal, Logger: c.Logger, ShortLog: c.ShortLog, PlantSkipTermCheck: c.PlantSkipTermCheck,
-		RememberIDs: c.RememberIDs, PlantNoHorizon: c.PlantNoHorizon,
+		RememberIDs: c.RememberIDs, PlantNoDedupLowWater: c.PlantNoDedupLowWater,
 	})
 }
 
@@ -234,7 +234,7 @@ func (r *rep) initialize(st *group.State) {
 		Closed: r.closedState, Admit: r.admit, Metrics: r.s.replMet, Log: r.s.cfg.Logger, Limits: r.s.cfg.Limits, Pause: r.s.cfg.Pause, Planted: r.s.cfg.Planted,
 	})
 	if r.quarantineOf(&st.Desc) != kv.Trusted {
-		r.distrusted.Store(true)
+		r.inQuarantine.Store(true)
 	}
 	rr.InheritSplit(r.inherited)
 	r.inherited = nil
@@ -297,7 +297,7 @@ func (r *rep) Propose(ctx context.Context, cmd *raftcmd.Command) (replica.Result
 }
 
 // LookupCommand implements replica.Group.
-func (r *rep) LookupCommand(id [16]byte) (outcome []byte, applied bool, horizon int64) {
+func (r *rep) LookupCommand(id [16]byte) (outcome []byte, applied bool, dedupLowWater int64) {
 	if g := r.group.Load(); g != nil {
 		return g.LookupCommand(id)
 	}
@@ -322,14 +322,14 @@ func (r *rep) onLead(term uint64) {
 		r.s.spawn(func() { r.s.leadNoMore(r, term) })
 		return // REQUIRES: S22
 	}
-	if r.distrusted.Load() {
+	if r.inQuarantine.Load() {
 		r.s.spawn(func() { r.s.handOver(r) })
-		return // REQUIRES: S23. Without a tenure it serves nothing.
+		return // REQUIRES: S23. Without a lease term it serves nothing.
 	}
 	// REQUIRES: S4. The mark of a split holds for the right side's first leaseholder.
 	rr.OnLease(term, r.trans.LowWater().Max(g.State().HighWater))
 	r.recordLease(term)
-	if r.distrusted.Load() { // meanwhile
+	if r.inQuarantine.Load() { // meanwhile
 		rr.OnLeaseLost()
 	}
 }
@@ -382,7 +382,7 @@ func (r *rep) DescriptorApplied(desc kv.RangeDescriptor) {
 		r.initialize(&st)
 	}
 	if q := r.quarantineOf(&desc); q != kv.Trusted {
-		r.distrust(q)
+		r.enterQuarantine(q)
 	}
 	if desc.RangeID == keys.MetaRangeID {
 		r.s.spawn(func() { r.s.learnMeta(desc) })

@@ -153,10 +153,10 @@ func (s *Store) takers(desc *kv.RangeDescriptor) (keep, drain, full []keys.NodeI
 }
 
 // moveLease hands a range to a live voter on a node that keeps leases. A replica that is
-// distrusted, or a witness, serves nothing: it hands its range to a node that drains if there is no other.
+// quarantined, or a witness, serves nothing: it hands its range to a node that drains if there is no other.
 func (s *Store) moveLease(ctx context.Context, r *rep) error {
 	keep, drain, full := s.takers(r.desc())
-	mustGo := r.distrusted.Load() || r.witness
+	mustGo := r.inQuarantine.Load() || r.witness
 	if mustGo || s.draining.Load() || !s.full.Load() {
 		keep = append(keep, full...) // else both would give it away for ever
 	}

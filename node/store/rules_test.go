@@ -117,11 +117,11 @@ func TestBoundariesAreSearchedOnce(t *testing.T) {
 	require.False(t, s.spansPolicies(r, meta), "the meta range is never split")
 }
 
-// Ranges are split where policies meet, and the diary says which do.
+// Ranges are split where policies meet, and the event log says which do.
 func TestRangesAreSplitWherePoliciesMeet(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events = d.take }, "a", "b", "c")
 		require.NoError(t, c.nodes[0].put(t.Context(), tkey(0), "x"))
 		m := c.compile([]string{"{name: all, survive: zone}", "{name: mine, survive: node}", "{name: yours, survive: node}"},
@@ -167,7 +167,7 @@ func TestPlacesNamesZonesAsPoliciesDo(t *testing.T) {
 func TestNothingMovesWhenAZoneIsRenamed(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.Events = d.take }, "a", "b", "c", "d")
 		require.NoError(t, c.nodes[0].put(t.Context(), tkey(0), "x"))
 		texts := []string{"{name: p, survive: zone, zones: {a: {role: primary}, c: {role: witness}, d: {role: excluded}}}"}
@@ -195,7 +195,7 @@ func TestNothingMovesWhenAZoneIsRenamed(t *testing.T) {
 func TestNothingMovesUntilTheRulesAreKnown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		d := &diary{}
+		d := &eventLog{}
 		c := newCluster(t, func(cfg *Config) { cfg.AwaitRules, cfg.Events = true, d.take }, "a")
 		require.NoError(t, c.nodes[0].put(t.Context(), tkey(0), "x"))
 		c.join("node-2", "b")

@@ -62,7 +62,7 @@ type Store struct {
 	health     health                 // guarded by mu
 	findings   []Finding              // guarded by mu
 	seen       map[keys.NodeID]status // what nodes said they have; guarded by mu
-	said       struct {               // troubles mentioned since; guarded by mu
+	said       struct {               // warnings of repeated failures; guarded by mu
 		since time.Time
 		n     int
 	}

@@ -84,14 +84,14 @@ func (s *Store) copiesLed(r *rep, without keys.ReplicaID) (c copiesOf, err error
 	}
 	places := Places(s.cfg.Directory.All())
 	c.tier = rules.list(s.cfg.Voters, places)[rules.at(d.Start)].Survive
-	distrusted := map[keys.ReplicaID]bool{without: true}
+	inQuarantine := map[keys.ReplicaID]bool{without: true}
 	for _, rd := range d.Replicas {
-		distrusted[rd.Replica] = distrusted[rd.Replica] || rd.Quarantine != kv.Trusted
+		inQuarantine[rd.Replica] = inQuarantine[rd.Replica] || rd.Quarantine != kv.Trusted
 	}
 	c.all = m.Commit
 	best := map[string]uint64{} // by failure domain
 	for _, v := range m.Data {
-		if distrusted[v.Replica] {
+		if inQuarantine[v.Replica] {
 			continue
 		}
 		c.all = min(c.all, v.Index)
@@ -217,7 +217,7 @@ func (r *rep) mayStartLate(o group.Outgoing) error {
 // else leads: a data replica may be the next to come back.
 func (s *Store) leadNoMore(r *rep, term uint64) {
 	wait, since := 2*time.Millisecond, time.Now()
-	complain := since.Add(5 * time.Second)
+	noteResult := since.Add(5 * time.Second)
 	for {
 		if now, leads := r.group.Load().Leading(); !leads || now != term || r.isClosed() {
 			s.logger.Info("a witness leads its range no more", "range", r.rangeID, "term", term, "after", time.Since(since))
@@ -226,8 +226,8 @@ func (s *Store) leadNoMore(r *rep, term uint64) {
 		ctx, cancel := context.WithTimeout(s.ctx, 5*time.Second)
 		err := s.moveLease(ctx, r)
 		cancel()
-		if err != nil && time.Now().After(complain) {
-			complain = time.Now().Add(time.Minute)
+		if err != nil && time.Now().After(noteResult) {
+			noteResult = time.Now().Add(time.Minute)
 			s.logger.Warn("a witness leads its range and no data replica takes it over; nothing is served until one is back and has caught up from the witness's log",
 				"range", r.rangeID, "replica", r.id, "since", since, "err", err)
 		}

@@ -87,9 +87,9 @@ func TestWitnessIsNoCopy(t *testing.T) {
 			v, err := l.store.survey(t.Context(), l.store.get(id))
 			require.NoError(t, err)
 			require.Len(t, v.sums, 2, "a witness has no digest")
-			odd, undecided := v.judge()
+			odd, noMajority := v.judge()
 			require.Empty(t, odd)
-			require.False(t, undecided)
+			require.False(t, noMajority)
 			err = l.store.transfer(t.Context(), l.store.get(id), w.id, "a test")
 			require.ErrorContains(t, err, "holds no voter")
 		}

@@ -227,7 +227,7 @@ func (t *Txn) lockAt(span keys.Span) {
 }
 
 // anchorAt fixes the anchor, where pushers look for the record. Nobody has met the transaction
-// before: to others it is born now, so that it is neither expired nor ended under an earlier
+// before: to others it starts now, so that it is neither expired nor ended under an earlier
 // lease (S10), however long it has been reading.
 func (t *Txn) anchorAt(key keys.Key) {
 	t.txn.Key, t.txn.MinTimestamp = key, t.db.clock.Now()

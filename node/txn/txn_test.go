@@ -373,7 +373,7 @@ func TestHeartbeats(t *testing.T) {
 		require.Zero(t, count(), "a transaction without locks needs no heartbeat")
 		_, err := tx.Get(ctx, keys.Key("a"), ReadOptions{Lock: kv.LockExclusive})
 		require.NoError(t, err)
-		require.Zero(t, count(), "to others it is born with its first lock")
+		require.Zero(t, count(), "to others it starts with its first lock")
 		time.Sleep(3500 * time.Millisecond)
 		require.InDelta(t, 3, count(), 1)
 		// An abort by somebody else is noticed.

@@ -100,7 +100,7 @@ func TestOddities(t *testing.T) {
 		{"an unknown rule", allocator.Range{Rule: 7, Replicas: voters(1)}, allocator.Stuck},
 		{"unknown nodes", allocator.Range{Replicas: voters(7, 8, 9), Leaseholder: 7}, allocator.Stuck},
 		{"an unknown node", allocator.Range{Replicas: voters(1, 2, 9), Leaseholder: 1}, allocator.Settled},
-		{"an unknown leaseholder that is distrusted", allocator.Range{Replicas: append(voters(1, 2), allocator.Replica{Node: 9, Distrusted: true}), Leaseholder: 9}, allocator.Waiting},
+		{"an unknown leaseholder that is quarantined", allocator.Range{Replicas: append(voters(1, 2), allocator.Replica{Node: 9, Quarantined: true}), Leaseholder: 9}, allocator.Waiting},
 		{"a leaseholder without a replica", allocator.Range{Replicas: voters(1, 2, 3), Leaseholder: 9}, allocator.Waiting},
 		{"busy", allocator.Range{Replicas: voters(1), Leaseholder: 1, Busy: true}, allocator.Waiting},
 		{"in order", allocator.Range{Replicas: voters(1, 2, 3), Leaseholder: 1}, allocator.Settled},

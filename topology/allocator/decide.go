@@ -43,7 +43,7 @@ func (t *turn) standStill() (Decision, bool) {
 	case t.alive < placement.Quorum(t.voters):
 		return Decision{Verdict: Stuck, Reason: t.say("%d of %d voters answer, fewer than the quorum of %d: nothing can be changed; bring one of their nodes back, or see atoll recover",
 			t.alive, t.voters, placement.Quorum(t.voters))}, true
-	case t.lease < 0 || !t.members[t.lease].reachable && !t.members[t.lease].Distrusted:
+	case t.lease < 0 || !t.members[t.lease].reachable && !t.members[t.lease].Quarantined:
 		return t.wait(Repair, "there is no leaseholder that answers")
 	}
 	return Decision{}, false
@@ -59,7 +59,7 @@ func (t *turn) leaveLease() (Decision, bool) {
 	var reason string
 	priority := Leave
 	switch {
-	case m.Distrusted:
+	case m.Quarantined:
 		priority, reason = Repair, t.because(m)
 	case m.Type != Voter:
 		priority, reason = Repair, t.say("a %s does not serve", map[bool]string{true: "witness", false: "non-voter"}[m.Type.witness()])
@@ -195,7 +195,7 @@ func (t *turn) shortage() (Decision, bool) {
 	case c.site >= 0:
 		return t.add(c, priority, reason)
 	}
-	if bad == nil || bad.why != distrusted {
+	if bad == nil || bad.why != inQuarantine {
 		t.isStuck("%s; %s", reason, t.noPlace())
 	}
 	return Decision{}, false
@@ -282,7 +282,7 @@ func (t *turn) drop() (Decision, bool) {
 		case !t.removable(m):
 		case t.good >= t.size() && m.why != onLostNode:
 			return t.remove(m, m.why.priority(), t.because(m))
-		case m.why == distrusted && m.site >= 0 && t.a.sites[m.site].standing == usable && !t.waitsForCopy():
+		case m.why == inQuarantine && m.site >= 0 && t.a.sites[m.site].standing == usable && !t.waitsForCopy():
 			return t.remove(m, Repair, t.say("%s, and its node is the only place for a new one", t.because(m)))
 		case m.why == onLostNode && t.betterWithoutLost():
 			return t.remove(m, Repair, t.say("%s; %d voters that answer are safer without it", t.because(m), t.good))

@@ -14,7 +14,7 @@
 // change at a time (SAFETY S19).
 //
 //  1. A range that has lost its quorum, or has no leaseholder, is left alone.
-//  2. A lease leaves a node that drains, is decommissioned, or whose replica is distrusted.
+//  2. A lease leaves a node that drains, is decommissioned, or whose replica is quarantined.
 //  3. A voter too many goes: most often the half that is left of a replacement.
 //  4. A voter that is missing, or whose node is lost or leaves, is replaced. A copy that is there is used, unless
 //     it could vote only in a window that does not open: one that waits for a lost node, or that nobody may lead.

@@ -15,19 +15,19 @@ const maxVoters = 9
 type misfit uint8
 
 const (
-	fits        misfit = iota
-	onLostNode         // its node won't come back, or not soon enough
-	distrusted         // it is quarantined
-	leavingNode        // its node is being decommissioned
-	wrongZone          // the rule wants no such replica in its zone
-	wrongKind          // a voter with data in a witness zone, or the reverse
-	wrongNode          // its node lacks attributes
+	fits         misfit = iota
+	onLostNode          // its node won't come back, or not soon enough
+	inQuarantine        // it is quarantined
+	leavingNode         // its node is being decommissioned
+	wrongZone           // the rule wants no such replica in its zone
+	wrongKind           // a voter with data in a witness zone, or the reverse
+	wrongNode           // its node lacks attributes
 )
 
 // priority is how urgent replacing a misfit is.
 func (m misfit) priority() Priority {
 	switch m {
-	case onLostNode, distrusted:
+	case onLostNode, inQuarantine:
 		return Repair
 	case leavingNode:
 		return Leave
@@ -107,8 +107,8 @@ func (t *turn) judge(rep Replica) member {
 	n, ok := t.a.index[rep.Node]
 	if !ok {
 		m.seat = placement.Seat{Zone: -1 - int32(rep.Node), Region: -1 - int32(rep.Node)}
-		if rep.Distrusted {
-			m.why = distrusted
+		if rep.Quarantined {
+			m.why = inQuarantine
 		}
 		return m // held: the view may be behind
 	}
@@ -117,13 +117,13 @@ func (t *turn) judge(rep Replica) member {
 	m.site, m.seat = n, z.seat
 	m.seat.Witness = rep.Type.witness()
 	answers := s.Health == Answers && s.standing != lost
-	m.reachable = answers && !rep.Distrusted
-	m.acks = answers && (!rep.Distrusted || rep.CaughtUp)
+	m.reachable = answers && !rep.Quarantined
+	m.acks = answers && (!rep.Quarantined || rep.CaughtUp)
 	switch {
 	case s.standing == lost:
 		m.why = onLostNode
-	case rep.Distrusted:
-		m.why = distrusted
+	case rep.Quarantined:
+		m.why = inQuarantine
 	case s.standing == leaving:
 		m.why = leavingNode
 	case !z.known:
@@ -372,7 +372,7 @@ func (t *turn) because(m *member) string {
 		default:
 			return fmt.Sprintf("%s has been silent for %s", t.name(m), s.For.Round(time.Second))
 		}
-	case distrusted:
+	case inQuarantine:
 		return fmt.Sprintf("the replica on %s is quarantined or gone", t.name(m))
 	case leavingNode:
 		return fmt.Sprintf("%s is being decommissioned", t.name(m))

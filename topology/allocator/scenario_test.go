@@ -23,7 +23,7 @@ import (
 //	nodes             a line each: ID region/zone [key=value …], see parseNode; known ones are changed
 //	ranges            a line each: rN [policy=P] [size=64M] [cpu=0.1] [lease-cpu=0.1] [from=zone:rate,…] replicas
 //	                  a replica is a node's ID, then * for the lease, n non-voter, w witness, v witness
-//	                  that does not vote yet, ~ not caught up, ! distrusted
+//	                  that does not vote yet, ~ not caught up, ! quarantined
 //	settings          key=value …, see parseSettings
 //	plan              prints what would be done
 //	round [n]         plans and carries out, n times, a second passing after each
@@ -218,7 +218,7 @@ func parseReplica(t *testing.T, s string) allocator.Replica {
 	digits := strings.TrimRight(s, "*nwv~!")
 	id, err := strconv.Atoi(digits)
 	require.NoError(t, err, s)
-	rep := allocator.Replica{Node: allocator.NodeID(id), CaughtUp: !strings.Contains(s, "~"), Distrusted: strings.Contains(s, "!")}
+	rep := allocator.Replica{Node: allocator.NodeID(id), CaughtUp: !strings.Contains(s, "~"), Quarantined: strings.Contains(s, "!")}
 	for mark, typ := range map[string]allocator.ReplicaType{"n": allocator.NonVoter, "w": allocator.Witness, "v": allocator.NewWitness} {
 		if strings.Contains(s, mark) {
 			rep.Type = typ

@@ -88,8 +88,8 @@ type Replica struct {
 	Type ReplicaType
 	// CaughtUp: its log is as long as the leaseholder's, or nearly, and it acknowledges entries.
 	CaughtUp bool
-	// Distrusted: it is quarantined (S23). Its data count for nothing; its vote does, if it has caught up.
-	Distrusted bool
+	// Quarantined: it differs from the others (S23). Its data count for nothing; its vote does, if it has caught up.
+	Quarantined bool
 }
 
 // Range is one range.
@@ -146,7 +146,7 @@ type Priority uint8
 
 // The priorities, most urgent first.
 const (
-	Repair     Priority = iota // voters are missing, lost, distrusted, or one too many
+	Repair     Priority = iota // voters are missing, lost, quarantined, or one too many
 	Leave                      // a node drains or is decommissioned
 	FullDisk                   // a disk is nearly full
 	Constraint                 // a replica is where, or what, the rule does not want

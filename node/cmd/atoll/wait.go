@@ -81,9 +81,9 @@ func noSuchHost(err error) bool {
 	return errors.As(err, &dns) && dns.IsNotFound
 }
 
-// unborn reports whether no node serves, as far as they answer. It says that there is no cluster only
+// noClusterYet reports whether no node serves, as far as they answer. It says that there is no cluster only
 // together with what the caller knows (--founded): nodes of a cluster may be silent.
-func unborn(all []sight) bool {
+func noClusterYet(all []sight) bool {
 	return !slices.ContainsFunc(all, func(s sight) bool { return s.overview != nil && s.overview.Ready })
 }
 
@@ -417,7 +417,7 @@ With --claims, in a pod of Kubernetes, it also deletes the volume claims of node
 
 func retire(ctx context.Context, t *target, keep, all []string, founded bool, c *claims, progress io.Writer) error {
 	for {
-		if !founded && unborn(look(ctx, all)) {
+		if !founded && noClusterYet(look(ctx, all)) {
 			fmt.Fprintln(progress, "no cluster runs yet: there is nothing to retire")
 			return nil
 		}

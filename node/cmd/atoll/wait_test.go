@@ -113,8 +113,8 @@ func TestJudge(t *testing.T) {
 		_, err = w.judge(append([]sight{silent("a:1")}, others...), nil)
 		require.ErrorContains(t, err, "a:1 does not answer")
 	}
-	require.True(t, unborn([]sight{newborn("a:1"), silent("b:1")}))
-	require.False(t, unborn(three()))
+	require.True(t, noClusterYet([]sight{newborn("a:1"), silent("b:1")}))
+	require.False(t, noClusterYet(three()))
 }
 
 func TestWaitLooksUntilItIsWhole(t *testing.T) {

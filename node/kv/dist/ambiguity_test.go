@@ -151,7 +151,7 @@ func TestWriteThatWasNeverSent(t *testing.T) {
 		_, err = send(d, put("a", "1"))
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
 		// Who brings an ID may have sent it before.
-		_, err = d.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{CommandID: [16]byte{1}, CommandBirth: 5}, Requests: []kv.Request{put("a", "1")}})
+		_, err = d.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{CommandID: [16]byte{1}, CommandIssuedAt: 5}, Requests: []kv.Request{put("a", "1")}})
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
 
 		// The node dies while it is being connected to.
@@ -173,7 +173,7 @@ func TestForgottenCommands(t *testing.T) {
 		r := c.rangeOf("a")
 		r.leaseholder = 2
 		ahead := time.Now().Add(100 * time.Millisecond).UnixNano() // another gateway's clock
-		r.horizon = ahead
+		r.dedupLowWater = ahead
 		_, err := send(d, put("a", "1"), put("z", "1"))
 		require.NoError(t, err)
 		require.Equal(t, 2, c.applied)
@@ -186,7 +186,7 @@ func TestForgottenCommands(t *testing.T) {
 			}
 			// Applied, the answer lost, and then much else.
 			r.commands = map[[16]byte]bool{}
-			r.horizon = time.Now().Add(time.Second).UnixNano()
+			r.dedupLowWater = time.Now().Add(time.Second).UnixNano()
 			return errors.New("connection lost")
 		}
 		_, err = send(d, put("a", "2"))
@@ -195,7 +195,7 @@ func TestForgottenCommands(t *testing.T) {
 
 		// Who brings an ID may have sent it before.
 		c.onAnswer = nil
-		_, err = d.Send(context.Background(), &kv.BatchRequest{Header: kv.Header{CommandID: [16]byte{1}, CommandBirth: 5}, Requests: []kv.Request{put("a", "3")}})
+		_, err = d.Send(context.Background(), &kv.BatchRequest{Header: kv.Header{CommandID: [16]byte{1}, CommandIssuedAt: 5}, Requests: []kv.Request{put("a", "3")}})
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
 		require.Equal(t, 3, c.applied)
 	})

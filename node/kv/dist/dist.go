@@ -170,7 +170,7 @@ func (d *DistSender) Send(ctx context.Context, ba *kv.BatchRequest) (_ *kv.Batch
 	st := d.newState()
 	st.write, st.past = ba.NeedsCommandID(), ba.FollowerRead
 	if st.write {
-		st.commandID, st.birth, st.pieces = ba.CommandID, ba.CommandBirth, ba.Pieces
+		st.commandID, st.issuedAt, st.pieces = ba.CommandID, ba.CommandIssuedAt, ba.Pieces
 		if st.maybeApplied = st.commandID != ([16]byte{}); !st.maybeApplied { // who brings an ID may have sent it before
 			d.newCommand(&st, 0)
 		}
@@ -204,11 +204,11 @@ func (d *DistSender) panicked(ba *kv.BatchRequest, err *error) {
 	*err = &kv.InternalError{Detail: p.Error()}
 }
 
-// newCommand draws an ID, born after horizon.
-func (d *DistSender) newCommand(st *state, horizon int64) {
+// newCommand draws an ID, issued after dedupLowWater.
+func (d *DistSender) newCommand(st *state, dedupLowWater int64) {
 	binary.LittleEndian.PutUint64(st.commandID[:8], rand.Uint64())
 	binary.LittleEndian.PutUint64(st.commandID[8:], rand.Uint64())
-	st.birth, st.pieces = max(d.cfg.Clock.Now().WallNanos, horizon+1), nil
+	st.issuedAt, st.pieces = max(d.cfg.Clock.Now().WallNanos, dedupLowWater+1), nil
 }
 
 // commitWait waits until every read that begins now sees a write at ts (SAFETY S1): after a
@@ -236,17 +236,17 @@ type state struct {
 	past      bool // any replica may answer
 	local     bool // this node's replica has named the range, and that did not help
 	commandID [16]byte
-	birth     int64    // of commandID, S12
+	issuedAt  int64    // of commandID, S12
 	pieces    []uint64 // see kv.Header.Pieces
 	// maybeApplied says that some try ended without anybody knowing its outcome. The caller may have made it.
 	maybeApplied bool
-	// trouble is when the current row of failed tries began; zero while all is well.
-	trouble   time.Time
-	backoff   time.Duration
-	divisions int
-	ambiguous int // answers of that kind
-	lastErr   error
-	rangeID   keys.RangeID
+	// failingSince is when the current row of failed tries began; zero while all is well.
+	failingSince time.Time
+	backoff      time.Duration
+	divisions    int
+	ambiguous    int // answers of that kind
+	lastErr      error
+	rangeID      keys.RangeID
 }
 
 func (d *DistSender) newState() state { return state{start: time.Now()} }

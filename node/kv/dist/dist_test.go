@@ -34,10 +34,10 @@ type cluster struct {
 }
 
 type testRange struct {
-	desc        kv.RangeDescriptor
-	leaseholder keys.NodeID
-	commands    map[[16]byte]bool
-	horizon     int64
+	desc          kv.RangeDescriptor
+	leaseholder   keys.NodeID
+	commands      map[[16]byte]bool
+	dedupLowWater int64
 }
 
 func newCluster(splits ...string) *cluster {
@@ -146,8 +146,8 @@ func (n node) Send(_ context.Context, ba *kv.BatchRequest) (*kv.BatchResponse, e
 		}
 	}
 	again := r.commands[ba.CommandID]
-	if ba.NeedsCommandID() && !again && ba.CommandBirth <= r.horizon {
-		return nil, &kv.CommandExpiredError{RangeID: ba.RangeID, Birth: ba.CommandBirth, Horizon: r.horizon}
+	if ba.NeedsCommandID() && !again && ba.CommandIssuedAt <= r.dedupLowWater {
+		return nil, &kv.CommandExpiredError{RangeID: ba.RangeID, IssuedAt: ba.CommandIssuedAt, DedupLowWater: r.dedupLowWater}
 	}
 	for _, req := range ba.Requests {
 		br.Responses = append(br.Responses, c.eval(req, again))

@@ -204,9 +204,9 @@ func (d *DistSender) namePiece(st *state) {
 	case st.maybeApplied:
 		st.pieces = append(st.pieces[:len(st.pieces):len(st.pieces)], rand.Uint64())
 	default:
-		birth := st.birth // it may lie above a horizon that a range told of
+		issuedAt := st.issuedAt // it may lie above a low-water mark that a range told of
 		d.newCommand(st, 0)
-		st.birth = birth
+		st.issuedAt = issuedAt
 	}
 }
 

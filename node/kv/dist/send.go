@@ -40,7 +40,7 @@ func (d *DistSender) sendToRange(ctx context.Context, e *entry, ba *kv.BatchRequ
 			rt.rounds = rounds
 			continue
 		}
-		req.CommandID, req.CommandBirth, req.Pieces = st.commandID, st.birth, st.pieces
+		req.CommandID, req.CommandIssuedAt, req.Pieces = st.commandID, st.issuedAt, st.pieces
 		req.RangeID, req.Generation = e.desc.RangeID, e.desc.Generation
 		began := time.Now()
 		br, err := d.try(ctx, node, &req)
@@ -57,9 +57,9 @@ func (d *DistSender) sendToRange(ctx context.Context, e *entry, ba *kv.BatchRequ
 		if err != nil {
 			return nil, err
 		}
-		// A try that lasted was waiting for locks at a leaseholder: that is no trouble.
-		if now := time.Now(); st.trouble.IsZero() || now.Sub(began) > d.cfg.Timeout/2 {
-			st.trouble = now
+		// A try that lasted was waiting for locks at a leaseholder: that is no failure.
+		if now := time.Now(); st.failingSince.IsZero() || now.Sub(began) > d.cfg.Timeout/2 {
+			st.failingSince = now
 		}
 		d.metrics.retries.Inc()
 		if again {
@@ -71,11 +71,11 @@ func (d *DistSender) sendToRange(ctx context.Context, e *entry, ba *kv.BatchRequ
 // withCommand keeps the command ID over a division of the batch: applied IDs are inherited
 // by both sides of a split (S20), so that a piece finds the outcome of the whole.
 func withCommand(ba *kv.BatchRequest, st *state) *kv.BatchRequest {
-	if !st.write || ba.CommandID == st.commandID && ba.CommandBirth == st.birth {
+	if !st.write || ba.CommandID == st.commandID && ba.CommandIssuedAt == st.issuedAt {
 		return ba
 	}
 	c := *ba
-	c.CommandID, c.CommandBirth, c.Pieces = st.commandID, st.birth, st.pieces
+	c.CommandID, c.CommandIssuedAt, c.Pieces = st.commandID, st.issuedAt, st.pieces
 	return &c
 }
 
@@ -165,7 +165,7 @@ func (d *DistSender) judge(ctx context.Context, e *entry, node keys.NodeID, st *
 			return false, d.giveUp(st, "too late to ask what became of an earlier try")
 		}
 		d.metrics.expired.Inc()
-		d.newCommand(st, expired.Horizon)
+		d.newCommand(st, expired.DedupLowWater)
 		return false, d.checkContext(ctx, st)
 	case errors.As(err, &unavailable):
 		st.lastErr = err
@@ -253,10 +253,10 @@ func (d *DistSender) pause(ctx context.Context, st *state, rangeID keys.RangeID)
 		st.rangeID = rangeID
 	}
 	now := time.Now()
-	if st.trouble.IsZero() {
-		st.trouble = now
+	if st.failingSince.IsZero() {
+		st.failingSince = now
 	}
-	waited := now.Sub(st.trouble)
+	waited := now.Sub(st.failingSince)
 	if waited >= cutOffTimeout && d.cfg.CutOff() {
 		return d.giveUp(st, "this node reaches no majority of the nodes")
 	}

@@ -57,7 +57,7 @@ func TestNothingIsSentByADoubtfulClock(t *testing.T) {
 		_, err = send(d, put("k", "2"))
 		require.ErrorAs(t, err, new(*kv.UnavailableError))
 		ba := &kv.BatchRequest{Requests: []kv.Request{put("k", "2")}}
-		ba.CommandID, ba.CommandBirth = [16]byte{1}, time.Now().UnixNano()
+		ba.CommandID, ba.CommandIssuedAt = [16]byte{1}, time.Now().UnixNano()
 		_, err = d.Send(t.Context(), ba)
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
 		require.Equal(t, 1, c.applied)

@@ -27,7 +27,7 @@ type LatchSpan struct {
 	Access Access
 }
 
-// ErrClosed is returned to those who wait when a tenure ends.
+// ErrClosed is returned to those who wait when a lease term ends.
 var ErrClosed = errors.New("concurrency: the lease is over")
 
 // maxPointLatches bounds the exclusive point latches of one request; above it one span

@@ -18,19 +18,19 @@ const maxMarkers = 32 << 10
 // removed) and those whose commit was pushed above a timestamp. There are two generations.
 // One is dropped when the next is full, or old (ForgetOld). What it held goes into two marks:
 //
-//   - endedLow: a transaction born at or before it may have been ended;
+//   - endedLow: a transaction that started at or before it may have been ended;
 //   - pushedLow: every transaction may have been pushed to it.
 //
-// So what was ended stays ended: its birth is at or below endedLow, and it can't make a record.
+// So what was ended stays ended: its start is at or below endedLow, and it can't make a record.
 // The marks also stop others that are as old and have no record. There are none if a generation
-// is kept for longer than the expiry: a transaction is born when it gets its anchor, and its
+// is kept for longer than the expiry: a transaction starts when it gets its anchor, and its
 // heartbeats make the record soon after.
 //
 // On a new leaseholder S4's low-water mark takes both places, which is right because no
 // marker is made above the read limit (see eval.PushTxn). For endedLow there is a better bound:
 // nobody but its own coordinator ends a transaction before it has been silent for the expiry
 // (eval.PushTxn; records of others' making are removed later still, see CleanupRecords). So one
-// that an earlier leaseholder knew to be ended by others was born at least the expiry before
+// that an earlier leaseholder knew to be ended by others started at least the expiry before
 // this lease began, on any clock that is not further off than max offset. What coordinators
 // ended themselves needs no mark here: they don't come back, late copies of their commands
 // are refused by their IDs (S12), and a record that a late heartbeat makes guards nothing.
@@ -41,14 +41,14 @@ type markers struct {
 	endedLow  hlc.Timestamp
 	pushedLow hlc.Timestamp
 	newest    hlc.Timestamp
-	byOthers  hlc.Timestamp // the newest birth of those that others ended; see EndedByOthers
+	byOthers  hlc.Timestamp // the newest start of those that others ended; see EndedByOthers
 }
 
 type marker struct {
 	anchor   string // the range that has this key needs the marker; empty: not known
 	ended    bool
 	endedAt  hlc.Timestamp // its last write timestamp: if it committed, that of the commit
-	minTS    hlc.Timestamp // the transaction's birth
+	minTS    hlc.Timestamp // the transaction's start
 	pushedTo hlc.Timestamp
 }
 
@@ -133,7 +133,7 @@ func (c *TSCache) MarkExpired(t *kv.TxnMeta) {
 	c.markers.byOthers.Forward(t.MinTimestamp)
 }
 
-// EndedByOthers bounds the births of the transactions that somebody else than their coordinators
+// EndedByOthers bounds the starts of the transactions that somebody else than their coordinators
 // ended: the next leaseholder starts with it if it takes over without a gap.
 func (c *TSCache) EndedByOthers() hlc.Timestamp {
 	c.markers.mu.Lock()
@@ -152,7 +152,7 @@ type Fate struct {
 	Ended bool
 	// EndedAt is its last write timestamp, if it is Ended: that of its commit, if it has committed.
 	EndedAt hlc.Timestamp
-	// MayBeEnded: it was born before what the markers still know, or under an earlier lease.
+	// MayBeEnded: it started before what the markers still know, or under an earlier lease.
 	MayBeEnded bool
 	// PushedTo: its commit timestamp must be above it.
 	PushedTo hlc.Timestamp

@@ -75,7 +75,7 @@ func newPage() *page {
 }
 
 // NewTSCache returns a cache of at most about maxBytes whose low-water mark is lowWater (S4).
-// endedBefore bounds the birth of every transaction that somebody else than its coordinator can
+// endedBefore bounds the start of every transaction that somebody else than its coordinator can
 // have ended under an earlier lease.
 func NewTSCache(maxBytes int, lowWater, endedBefore hlc.Timestamp) *TSCache {
 	c := &TSCache{

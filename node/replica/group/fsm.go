@@ -49,11 +49,11 @@ type fsm struct {
 	fatal  func(error)
 	// skipTermCheck is the fault that the simulator plants to see that its checkers bite (S5).
 	skipTermCheck bool
-	// skipHorizon is another one: old commands are applied though their ID is forgotten (S12).
-	skipHorizon bool
-	remember    int // IDs; 0: the default
-	self        raft.ServerID
-	witness     bool // only structure is applied (S22)
+	// skipDedupLowWater is another one: old commands are applied though their ID is forgotten (S12).
+	skipDedupLowWater bool
+	remember          int // IDs; 0: the default
+	self              raft.ServerID
+	witness           bool // only structure is applied (S22)
 
 	appliedTerm  atomic.Uint64          // of the newest applied entry, for the lease (S2 c)
 	preceding    atomic.Uint64          // the highest term of an applied entry below that which another replica led
@@ -106,14 +106,14 @@ func (f *fsm) snapshotState() State {
 	return f.st
 }
 
-func (f *fsm) lookup(id raftcmd.ID) (outcome []byte, applied bool, horizon int64) {
+func (f *fsm) lookup(id raftcmd.ID) (outcome []byte, applied bool, dedupLowWater int64) {
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	a, ok := f.ids.byID[id]
-	if horizon = f.ids.horizon; f.skipHorizon {
-		horizon = 0
+	if dedupLowWater = f.ids.dedupLowWater; f.skipDedupLowWater {
+		dedupLowWater = 0
 	}
-	return a.outcome, ok, horizon
+	return a.outcome, ok, dedupLowWater
 }
 
 // Apply implements raft.FSM; raft uses ApplyBatch.
@@ -215,13 +215,13 @@ func (f *fsm) fail(err error) {
 
 // application is one engine batch in the making.
 type application struct {
-	f       *fsm
-	b       *storage.Batch
-	last    Position
-	applied []idRecord // by the entry at last
-	birth   int64      // newest of applied's
-	events  []func(Events, hlc.Timestamp)
-	digests []raftcmd.ID
+	f        *fsm
+	b        *storage.Batch
+	last     Position
+	applied  []idRecord // by the entry at last
+	issuedAt int64      // newest of applied's
+	events   []func(Events, hlc.Timestamp)
+	digests  []raftcmd.ID
 	// absorbed are replicas whose ranges are merged into this one by the batch.
 	absorbed []*Absorbed
 }
@@ -255,7 +255,7 @@ func (a *application) commands(l *raft.Log) (any, error) {
 		return nil, err
 	}
 	outs := make([]outcome, len(cmds))
-	a.applied, a.birth = nil, 0
+	a.applied, a.issuedAt = nil, 0
 	for i, c := range cmds {
 		outs[i].index = l.Index
 		if outs[i].rejected = a.f.reject(c, l.Term); outs[i].rejected != "" {
@@ -270,12 +270,12 @@ func (a *application) commands(l *raft.Log) (any, error) {
 				continue
 			}
 			// REQUIRES: S12
-			if !c.Unborn && a.f.ids.expired(c.Birth) && !a.f.skipHorizon {
-				outs[i].rejected = fmt.Sprintf("born at %d, commands born up to %d are forgotten", c.Birth, a.f.ids.horizon)
+			if !c.NoIssueTime && a.f.ids.expired(c.IssuedAt) && !a.f.skipDedupLowWater {
+				outs[i].rejected = fmt.Sprintf("issued at %d, commands issued up to %d are forgotten", c.IssuedAt, a.f.ids.dedupLowWater)
 				continue
 			}
-			if !c.Unborn {
-				a.birth = max(a.birth, c.Birth)
+			if !c.NoIssueTime {
+				a.issuedAt = max(a.issuedAt, c.IssuedAt)
 			}
 			a.applied = append(a.applied, idRecord{id: c.ID, outcome: c.Outcome})
 		}
@@ -288,7 +288,7 @@ func (a *application) commands(l *raft.Log) (any, error) {
 			a.f.commands.Add(1)
 		}
 	}
-	return outs, a.f.ids.add(a.b, l.Index, a.birth, a.applied)
+	return outs, a.f.ids.add(a.b, l.Index, a.issuedAt, a.applied)
 }
 
 // reject returns why a command must not be applied; every replica says the same (S17).
@@ -364,7 +364,7 @@ func (a *application) split(s *raftcmd.SplitTrigger) error {
 		err = WriteInitialState(a.b, &s.Right, f.st.GCThreshold, s.HighWater.Max(f.st.HighWater))
 	}
 	if err == nil {
-		err = f.ids.inherit(a.b, s.Right.RangeID, a.birth, a.applied)
+		err = f.ids.inherit(a.b, s.Right.RangeID, a.issuedAt, a.applied)
 	}
 	if err == nil {
 		err = a.b.Set(pendingSplitKey(left, s.Right.RangeID), raftcmd.EncodeDescriptor(&s.Right))

@@ -34,11 +34,11 @@ func FuzzDecode(f *testing.F) {
 		_, _ = decodeReply(b)
 		_, _, _ = decodeWords(b, 2)
 		_, _ = decodeConfiguration(b)
-		if birth, c, err := decodeIDs(append([]byte(nil), b...)); err == nil {
-			birth2, again, err := decodeIDs(encodeIDs(birth, c))
+		if issuedAt, c, err := decodeIDs(append([]byte(nil), b...)); err == nil {
+			issuedAt2, again, err := decodeIDs(encodeIDs(issuedAt, c))
 			require.NoError(t, err)
 			require.Equal(t, c, again)
-			require.Equal(t, birth, birth2)
+			require.Equal(t, issuedAt, issuedAt2)
 		}
 	})
 }

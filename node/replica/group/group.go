@@ -53,7 +53,7 @@ type Config struct {
 	Replica keys.ReplicaID
 	Node    keys.NodeID
 	// Witness: the replica keeps the log and the range's structure, and none of its data (S22). It
-	// is so from the replica's birth, and recorded: the configuration names the replica only later.
+	// is so from the replica's creation, and recorded: the configuration names the replica only later.
 	Witness bool
 	// Empty: the replica begins without data, whatever the state engine has of its range: a split may write that at
 	// any moment. Reload takes it in (S20).
@@ -96,9 +96,9 @@ type Config struct {
 	// RememberIDs, if not 0, is how many command IDs the range remembers (S12). All replicas must
 	// have the same: only the simulator sets it.
 	RememberIDs int
-	// PlantNoHorizon is another bug: commands are applied though they may be late tries of
+	// PlantNoDedupLowWater is another bug: commands are applied though they may be late tries of
 	// forgotten ones (breaks S12).
-	PlantNoHorizon bool
+	PlantNoDedupLowWater bool
 }
 
 // Group is one replica's raft group.
@@ -145,7 +145,7 @@ func Open(cfg Config) (*Group, error) {
 		fatal = func(err error) { panic(err) }
 	}
 	g.fsm = &fsm{state: cfg.State, events: cfg.Events, fatal: fatal, skipTermCheck: cfg.PlantSkipTermCheck,
-		skipHorizon: cfg.PlantNoHorizon, remember: cfg.RememberIDs, self: ServerID(cfg.Node, cfg.Replica), witness: cfg.Witness, led: cfg.Led}
+		skipDedupLowWater: cfg.PlantNoDedupLowWater, remember: cfg.RememberIDs, self: ServerID(cfg.Node, cfg.Replica), witness: cfg.Witness, led: cfg.Led}
 	var err error
 	if cfg.Empty {
 		g.fsm.ids = newIDs(cfg.RangeID, cfg.RememberIDs)
@@ -357,7 +357,7 @@ func (g *Group) Propose(ctx context.Context, cmd *raftcmd.Command) (replica.Resu
 }
 
 // LookupCommand implements replica.Group.
-func (g *Group) LookupCommand(id [16]byte) (outcome []byte, applied bool, horizon int64) {
+func (g *Group) LookupCommand(id [16]byte) (outcome []byte, applied bool, dedupLowWater int64) {
 	return g.fsm.lookup(id)
 }
 

@@ -291,7 +291,7 @@ func TestCommandsOfAnotherTermAndDuplicatesAreNotApplied(t *testing.T) {
 		require.Empty(t, l.get("k"))
 
 		cmd = l.command("k", "one")
-		cmd.ID, cmd.Birth, cmd.Outcome = raftcmd.ID{1}, 1, []byte("out")
+		cmd.ID, cmd.IssuedAt, cmd.Outcome = raftcmd.ID{1}, 1, []byte("out")
 		r, err := l.g.Propose(t.Context(), cmd)
 		require.NoError(t, err)
 		require.False(t, r.Duplicate)
@@ -416,7 +416,7 @@ func TestSplitIsOneBatch(t *testing.T) {
 		c := newTestCluster(t, 3)
 		l := c.leader()
 		cmd := l.command("p", "right")
-		cmd.ID, cmd.Birth = raftcmd.ID{7}, 1
+		cmd.ID, cmd.IssuedAt = raftcmd.ID{7}, 1
 		_, err := l.g.Propose(t.Context(), cmd)
 		require.NoError(t, err)
 		left, right := c.desc.Clone(), c.desc.Clone()

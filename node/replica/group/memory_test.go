@@ -20,10 +20,10 @@ func commandID(n int) (id raftcmd.ID) {
 	return id
 }
 
-// born returns a command of which the birth is its number.
-func (n *testNode) born(number int, key, value string) *raftcmd.Command {
+// commandAt returns a command of which the issue time is its number.
+func (n *testNode) commandAt(number int, key, value string) *raftcmd.Command {
 	c := n.command(key, value)
-	c.ID, c.Birth, c.Outcome = commandID(number), int64(number), []byte("out")
+	c.ID, c.IssuedAt, c.Outcome = commandID(number), int64(number), []byte("out")
 	return c
 }
 
@@ -40,14 +40,14 @@ func TestForgottenCommandsAreRejected(t *testing.T) {
 	for _, planted := range []bool{false, true} {
 		t.Run(fmt.Sprintf("planted=%t", planted), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newTestClusterWith(t, 3, func(cfg *Config) { cfg.RememberIDs, cfg.PlantNoHorizon = 32, planted })
+				c := newTestClusterWith(t, 3, func(cfg *Config) { cfg.RememberIDs, cfg.PlantNoDedupLowWater = 32, planted })
 				l := c.leader()
-				require.NoError(t, l.propose(l.born(1, "k", "first")))
+				require.NoError(t, l.propose(l.commandAt(1, "k", "first")))
 				require.NoError(t, l.put("k", "second"))
 				for i := 2; i < 60; i++ {
-					require.NoError(t, l.propose(l.born(i, "other", "x")))
+					require.NoError(t, l.propose(l.commandAt(i, "other", "x")))
 				}
-				late := l.born(1, "k", "first")
+				late := l.commandAt(1, "k", "first")
 				err := l.propose(late)
 				if planted {
 					require.NoError(t, err)
@@ -58,19 +58,19 @@ func TestForgottenCommandsAreRejected(t *testing.T) {
 				require.ErrorIs(t, err, ErrRejected)
 				require.Equal(t, "second", l.get("k"))
 
-				_, applied, horizon := l.g.LookupCommand(late.ID)
+				_, applied, dedupLowWater := l.g.LookupCommand(late.ID)
 				require.False(t, applied)
-				require.NotZero(t, horizon)
-				unseen := l.born(1, "k", "never seen, but as old")
-				unseen.ID, unseen.Birth = commandID(500), horizon
+				require.NotZero(t, dedupLowWater)
+				unseen := l.commandAt(1, "k", "never seen, but as old")
+				unseen.ID, unseen.IssuedAt = commandID(500), dedupLowWater
 				require.ErrorIs(t, l.propose(unseen), ErrRejected)
-				require.NoError(t, l.propose(l.born(1000, "k", "young")))
+				require.NoError(t, l.propose(l.commandAt(1000, "k", "young")))
 
 				c.settle()
 				l.crash(rand.New(rand.NewPCG(3, 4)))
 				l = c.leader()
 				_, _, again := l.g.LookupCommand(late.ID)
-				require.GreaterOrEqual(t, again, horizon)
+				require.GreaterOrEqual(t, again, dedupLowWater)
 				require.ErrorIs(t, l.propose(late), ErrRejected)
 
 				// A replica that came by a snapshot says the same.
@@ -89,7 +89,7 @@ func TestForgottenCommandsAreRejected(t *testing.T) {
 				for _, n := range c.nodes {
 					ids, err := loadIDs(n.state, 8, 32)
 					require.NoError(t, err)
-					require.Greater(t, ids.horizon, again, "what the right side did not inherit has expired there")
+					require.Greater(t, ids.dedupLowWater, again, "what the right side did not inherit has expired there")
 					require.Len(t, ids.byID, 32/inheritedPart)
 				}
 				c.close()
@@ -98,7 +98,7 @@ func TestForgottenCommandsAreRejected(t *testing.T) {
 	}
 }
 
-// The right side of a split inherits the newest commands, and a horizon that covers the others. It
+// The right side of a split inherits the newest commands, and a low-water mark that covers the others. It
 // forgets what it inherited a tenth at a time, not all at once.
 func TestInheritedMemoryIsForgottenInParts(t *testing.T) {
 	eng, err := storage.OpenState(storage.StateOptions{Dir: "/s", FS: storage.MemFS(), Small: true, OnFatal: func(err error) { t.Error(err) }})
@@ -119,9 +119,9 @@ func TestInheritedMemoryIsForgottenInParts(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, b.byID, 160/inheritedPart)
 	require.Equal(t, []byte{142}, b.byID[commandID(142)].outcome)
-	require.Equal(t, int64(141), b.horizon)
+	require.Equal(t, int64(141), b.dedupLowWater)
 	require.Len(t, b.order, InitialIndex)
-	require.Equal(t, int64(161), b.order[InitialIndex-1].birth)
+	require.Equal(t, int64(161), b.order[InitialIndex-1].issuedAt)
 	apply(func(w storage.Writer) error {
 		for i := 162; i <= 312; i++ {
 			if err := b.add(w, uint64(i), int64(i), []idRecord{{id: commandID(i)}}); err != nil {
@@ -130,7 +130,7 @@ func TestInheritedMemoryIsForgottenInParts(t *testing.T) {
 		}
 		return nil
 	})
-	require.Equal(t, int64(153), b.horizon)
+	require.Equal(t, int64(153), b.dedupLowWater)
 	require.NotContains(t, b.byID, commandID(153))
 	require.Contains(t, b.byID, commandID(154))
 	// What is on disk says the same.
@@ -153,24 +153,24 @@ func TestOutcomesAreBoundedByBytes(t *testing.T) {
 			}
 		}
 		require.LessOrEqual(t, a.bytes, outcomeBytesAtAll)
-		require.Positive(t, a.horizon)
+		require.Positive(t, a.dedupLowWater)
 		return a.inherit(w, 8, 101, nil)
 	}))
 	b, err := loadIDs(eng, 8, 0)
 	require.NoError(t, err)
 	require.Equal(t, maxOutcomeBytes/inheritedPart, b.bytes)
-	require.Equal(t, int64(96), b.horizon)
+	require.Equal(t, int64(96), b.dedupLowWater)
 	require.Contains(t, b.byID, commandID(97))
 }
 
-// Entries from before births are applied as they were then, and leave the same bytes (S17).
-func TestEntriesWithoutBirthsAreReadable(t *testing.T) {
+// Entries from before issue times are applied as they were then, and leave the same bytes (S17).
+func TestEntriesWithoutIssueTimesAreReadable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newTestClusterWith(t, 1, func(cfg *Config) { cfg.RememberIDs = 16 })
 		l := c.leader()
 		old := func(n int, value string) raft.ApplyFuture {
-			cmd := l.born(n, "k", value)
-			cmd.Birth, cmd.Outcome = 0, nil
+			cmd := l.commandAt(n, "k", value)
+			cmd.IssuedAt, cmd.Outcome = 0, nil
 			f := l.g.apply(raftcmd.AppendToEntry([]byte{1}, cmd.Encode()))
 			require.NoError(t, f.Error())
 			return f
@@ -185,16 +185,16 @@ func TestEntriesWithoutBirthsAreReadable(t *testing.T) {
 		for i := 2; i < 60; i++ {
 			old(i, "x")
 		}
-		_, ok, err = l.state.Get(keys.RangeLocal(7, horizonSuffix))
+		_, ok, err = l.state.Get(keys.RangeLocal(7, dedupLowWaterSuffix))
 		require.NoError(t, err)
 		require.False(t, ok)
-		// The first command with a birth needs one, and finds all that is remembered.
-		require.ErrorIs(t, l.propose(l.born(0, "k", "unborn")), ErrRejected)
-		dup := l.born(59, "k", "dup")
+		// The first command with an issue time needs one, and finds all that is remembered.
+		require.ErrorIs(t, l.propose(l.commandAt(0, "k", "unborn")), ErrRejected)
+		dup := l.commandAt(59, "k", "dup")
 		r, err := l.g.Propose(t.Context(), dup)
 		require.NoError(t, err)
 		require.True(t, r.Duplicate)
-		require.NoError(t, l.propose(l.born(100, "k", "born")))
+		require.NoError(t, l.propose(l.commandAt(100, "k", "born")))
 		l.crash(rand.New(rand.NewPCG(3, 4)))
 		l = c.leader()
 		require.Equal(t, "born", l.get("k"))
@@ -245,6 +245,6 @@ func TestForgettingDoesNotSlowReads(t *testing.T) {
 func TestIDsOfUnknownVersion(t *testing.T) {
 	_, _, err := decodeIDs([]byte{9, 1, 2})
 	require.ErrorContains(t, err, "newer binary")
-	_, _, err = decodeIDs([]byte{idsBornVersion, 1})
+	_, _, err = decodeIDs([]byte{idsIssueTimeVersion, 1})
 	require.Error(t, err)
 }

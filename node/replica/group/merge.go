@@ -180,7 +180,7 @@ func (f *fsm) absorb(right keys.RangeID) (*Absorbed, error) {
 }
 
 // takeIDs adds the newest of what the right side remembers to the left side's memory, among the
-// commands of the entry that is being applied, and moves the horizon (S12): to what the trigger
+// commands of the entry that is being applied, and moves the low-water mark (S12): to what the trigger
 // says, which is later than all that either side has applied.
 func (a *application) takeIDs(m *raftcmd.MergeTrigger) error {
 	f := a.f
@@ -188,26 +188,26 @@ func (a *application) takeIDs(m *raftcmd.MergeTrigger) error {
 	if err != nil {
 		return err
 	}
-	taken, birth, horizon := right.newest()
+	taken, issuedAt, dedupLowWater := right.newest()
 	for _, c := range taken {
 		if _, both := f.ids.byID[c.id]; both || slices.ContainsFunc(a.applied, func(o idRecord) bool { return o.id == c.id }) {
 			continue
 		}
 		a.applied = append(a.applied, c)
 	}
-	a.birth = max(a.birth, birth)
-	if horizon = max(horizon, m.Horizon); horizon <= f.ids.horizon {
+	a.issuedAt = max(a.issuedAt, issuedAt)
+	if dedupLowWater = max(dedupLowWater, m.DedupLowWater); dedupLowWater <= f.ids.dedupLowWater {
 		return nil
 	}
-	f.ids.horizon = horizon
-	return writeHorizon(a.b, f.ids.rangeID, horizon)
+	f.ids.dedupLowWater = dedupLowWater
+	return writeDedupLowWater(a.b, f.ids.rangeID, dedupLowWater)
 }
 
-// newest returns as much of a memory as another range takes over, the oldest first, the newest birth
-// in it, and a horizon that covers the rest.
-func (a *appliedIDs) newest() (taken []idRecord, birth, horizon int64) {
+// newest returns as much of a memory as another range takes over, the oldest first, the newest issue time
+// in it, and a low-water mark that covers the rest.
+func (a *appliedIDs) newest() (taken []idRecord, issuedAt, dedupLowWater int64) {
 	ids, size := 0, 0
-	horizon = a.horizon
+	dedupLowWater = a.dedupLowWater
 	for _, g := range slices.Backward(a.order) {
 		ids += len(g.ids)
 		for _, id := range g.ids {
@@ -215,16 +215,16 @@ func (a *appliedIDs) newest() (taken []idRecord, birth, horizon int64) {
 		}
 		if ids > a.most/inheritedPart || size > maxOutcomeBytes/inheritedPart {
 			ids = math.MaxInt32 / 2 // the older ones are left out as well
-			horizon = max(horizon, g.birth)
+			dedupLowWater = max(dedupLowWater, g.issuedAt)
 			continue
 		}
-		birth = max(birth, g.birth)
+		issuedAt = max(issuedAt, g.issuedAt)
 		for _, id := range slices.Backward(g.ids) {
 			taken = append(taken, idRecord{id: id, outcome: a.byID[id].outcome})
 		}
 	}
 	slices.Reverse(taken)
-	return taken, birth, horizon
+	return taken, issuedAt, dedupLowWater
 }
 
 // mergedMarkers are the keys that a snapshot leaves in place of ranges that it swallows, in key order.

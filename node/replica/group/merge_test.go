@@ -113,22 +113,22 @@ func TestRecoveryTakesPlannedMerges(t *testing.T) {
 	require.Empty(t, f.rejectMerge(&raftcmd.Command{Merge: m}))
 }
 
-// What a range takes over of another one's memory is the newest part, and the horizon covers the rest (S12).
+// What a range takes over of another one's memory is the newest part, and the low-water mark covers the rest (S12).
 func TestNewestOfAMemory(t *testing.T) {
-	a := &appliedIDs{rangeID: 3, byID: map[raftcmd.ID]appliedID{}, most: 40, horizon: 2}
+	a := &appliedIDs{rangeID: 3, byID: map[raftcmd.ID]appliedID{}, most: 40, dedupLowWater: 2}
 	for i := range 10 {
 		a.remember(uint64(i+11), int64(10*(i+1)), []idRecord{{id: commandID(i), outcome: []byte{byte(i)}}})
 	}
-	taken, birth, horizon := a.newest()
+	taken, issuedAt, dedupLowWater := a.newest()
 	require.Len(t, taken, 40/inheritedPart)
 	require.Equal(t, commandID(5), taken[0].id)
 	require.Equal(t, []byte{9}, taken[4].outcome)
-	require.EqualValues(t, 100, birth)
-	require.EqualValues(t, 50, horizon)
-	taken, birth, horizon = (&appliedIDs{most: 40, horizon: 2}).newest()
+	require.EqualValues(t, 100, issuedAt)
+	require.EqualValues(t, 50, dedupLowWater)
+	taken, issuedAt, dedupLowWater = (&appliedIDs{most: 40, dedupLowWater: 2}).newest()
 	require.Empty(t, taken)
-	require.Zero(t, birth)
-	require.EqualValues(t, 2, horizon)
+	require.Zero(t, issuedAt)
+	require.EqualValues(t, 2, dedupLowWater)
 }
 
 // What a snapshot clears is in key order, whatever the numbers of the ranges that it swallows.

@@ -17,17 +17,17 @@ import (
 // What a range keeps about itself in the state engine, under keys.RangeLocal. All but the
 // keys below localSuffix are replicated: equal on every replica at one log position.
 const (
-	appliedSuffix = "a"  // version, index, term of the newest entry applied
-	configSuffix  = "c"  // version, index, raft configuration
-	descSuffix    = "d"  // range descriptor
-	frozenSuffix  = "f"  // version, freeze trigger: the range waits to be merged (S20)
-	gcSuffix      = "g"  // version, GC threshold
-	horizonSuffix = "h"  // version, newest birth of a forgotten command (S12)
-	idsSuffix     = "i"  // + log index: version, IDs of the commands of that entry (S12)
-	waterSuffix   = "w"  // version, highest timestamp read before the range was split off (S20)
-	localSuffix   = "~"  // not replicated
-	mergedSuffix  = "~m" // version, left range ID: all that is left of a range that was merged away
-	splitSuffix   = "~s" // + right range ID: a right side that the store has not registered yet
+	appliedSuffix       = "a"  // version, index, term of the newest entry applied
+	configSuffix        = "c"  // version, index, raft configuration
+	descSuffix          = "d"  // range descriptor
+	frozenSuffix        = "f"  // version, freeze trigger: the range waits to be merged (S20)
+	gcSuffix            = "g"  // version, GC threshold
+	dedupLowWaterSuffix = "h"  // version, newest issue time of a forgotten command (S12)
+	idsSuffix           = "i"  // + log index: version, IDs of the commands of that entry (S12)
+	waterSuffix         = "w"  // version, highest timestamp read before the range was split off (S20)
+	localSuffix         = "~"  // not replicated
+	mergedSuffix        = "~m" // version, left range ID: all that is left of a range that was merged away
+	splitSuffix         = "~s" // + right range ID: a right side that the store has not registered yet
 )
 
 const stateVersion = 1

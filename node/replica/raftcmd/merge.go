@@ -38,10 +38,10 @@ type MergeTrigger struct {
 	// HighWater is the highest timestamp at which the right side was read: who leads the merged
 	// range must not write at or below it (S4).
 	HighWater hlc.Timestamp
-	// Horizon is later than the birth of every command that was sent before the merge. One that
+	// DedupLowWater is later than the issue time of every command that was sent before the merge. One that
 	// neither side remembers is rejected from then on: of a batch that was cut in two, only the
 	// other piece may have been applied, by the same ID (S12).
-	Horizon int64
+	DedupLowWater int64
 }
 
 const (
@@ -57,7 +57,7 @@ const (
 	mergeRight          = 4
 	mergeWall           = 5
 	mergeLogical        = 6
-	mergeHorizon        = 7
+	mergeDedupLowWater  = 7
 )
 
 // Encode returns the trigger's encoding; a frozen range's state holds it as well.
@@ -118,7 +118,7 @@ func (m *MergeTrigger) encode() []byte {
 	b = wire.AppendUint(b, mergeRight, uint64(m.Right))
 	b = wire.AppendUint(b, mergeWall, uint64(m.HighWater.WallNanos))
 	b = wire.AppendUint(b, mergeLogical, uint64(m.HighWater.Logical))
-	return wire.AppendUint(b, mergeHorizon, uint64(m.Horizon))
+	return wire.AppendUint(b, mergeDedupLowWater, uint64(m.DedupLowWater))
 }
 
 func decodeMerge(b []byte) (*MergeTrigger, error) {
@@ -140,8 +140,8 @@ func decodeMerge(b []byte) (*MergeTrigger, error) {
 			m.HighWater.WallNanos = int64(v)
 		case mergeLogical:
 			m.HighWater.Logical = int32(v)
-		case mergeHorizon:
-			m.Horizon = int64(v)
+		case mergeDedupLowWater:
+			m.DedupLowWater = int64(v)
 		}
 		return err
 	})

@@ -10,7 +10,7 @@
 // Wire format: protobuf wire format, written by hand. Unknown fields are skipped, so that a
 // newer node's optional fields don't stop an older one during a rolling upgrade; a field
 // that an older node must not skip raises the version of the entry that carries it, and of that
-// one only. Entries of version 1 have no births: they are still read, and applied as they were
+// one only. Entries of version 1 have no issue times: they are still read, and applied as they were
 // then. Entries with a merge's commands, or with a descriptor that says what an older node would
 // lose, have VersionMerge.
 package raftcmd
@@ -33,8 +33,8 @@ const Version = 2
 // VersionMerge is the version of entries that must not be applied by who knows no merges (S20).
 const VersionMerge = 3
 
-// versionUnborn is the version before commands carried their birth.
-const versionUnborn = 1
+// versionNoIssueTime is the version before commands carried their issue time.
+const versionNoIssueTime = 1
 
 // MaxEntryBytes bounds one raft entry: raft counts entries, not bytes, in its messages.
 const MaxEntryBytes = 1 << 20
@@ -53,13 +53,13 @@ type Command struct {
 	// ID finds the command's outcome after a retry (S12). Zero for internal commands that
 	// are idempotent.
 	ID ID
-	// Birth is a bound for when ID was first proposed, in wall nanoseconds of the HLC: no try of
+	// IssuedAt is a bound for when ID was first proposed, in wall nanoseconds of the HLC: no try of
 	// the command carries a later one than the try that was applied. A command that is not
-	// remembered is rejected if commands born as late were forgotten (S12). Zero with a zero ID.
-	Birth int64
-	// Unborn is set by DecodeEntry for commands of entries that are older than births: the rule
+	// remembered is rejected if commands issued as late were forgotten (S12). Zero with a zero ID.
+	IssuedAt int64
+	// NoIssueTime is set by DecodeEntry for commands of entries that are older than issue times: the rule
 	// above does not hold for them. It is not encoded.
-	Unborn bool
+	NoIssueTime bool
 	// Term is the raft term it was evaluated in; a log entry of another term rejects it (S5).
 	Term uint64
 	// Proposer is the node that evaluated it.
@@ -115,7 +115,7 @@ const (
 	fieldOutcome    = 12
 	fieldSplitWall  = 13
 	fieldSplitLogic = 14
-	fieldBirth      = 15
+	fieldIssuedAt   = 15
 	fieldSplitLocks = 16
 	fieldFreeze     = 20
 	fieldUnfreeze   = 21
@@ -132,7 +132,7 @@ func (c *Command) Append(b []byte) []byte {
 	if c.ID != (ID{}) {
 		b = wire.AppendBytes(b, fieldID, c.ID[:])
 	}
-	b = wire.AppendUint(b, fieldBirth, uint64(c.Birth))
+	b = wire.AppendUint(b, fieldIssuedAt, uint64(c.IssuedAt))
 	b = wire.AppendUint(b, fieldTerm, c.Term)
 	b = wire.AppendUint(b, fieldProposer, uint64(c.Proposer))
 	if len(c.Batch) > 0 {
@@ -184,8 +184,8 @@ func Decode(b []byte) (*Command, error) {
 				return fmt.Errorf("%w: command ID of %d bytes, want %d", ErrCorrupt, len(data), len(c.ID))
 			}
 			copy(c.ID[:], data)
-		case fieldBirth:
-			c.Birth = int64(v)
+		case fieldIssuedAt:
+			c.IssuedAt = int64(v)
 		case fieldTerm:
 			c.Term = v
 		case fieldProposer:
@@ -267,10 +267,10 @@ func DecodeEntry(b []byte) ([]*Command, error) {
 	if len(b) == 0 {
 		return nil, fmt.Errorf("%w: empty entry", ErrCorrupt)
 	}
-	if b[0] < versionUnborn || b[0] > VersionMerge {
+	if b[0] < versionNoIssueTime || b[0] > VersionMerge {
 		return nil, fmt.Errorf("raftcmd: entry has version %d, this binary knows up to %d; upgrade this node", b[0], VersionMerge)
 	}
-	unborn := b[0] == versionUnborn
+	noIssueTime := b[0] == versionNoIssueTime
 	var cmds []*Command
 	err := wire.Fields(b[1:], ErrCorrupt, func(num wire.Number, _ uint64, data []byte) error {
 		if num != fieldEntryCommand {
@@ -278,7 +278,7 @@ func DecodeEntry(b []byte) ([]*Command, error) {
 		}
 		c, err := Decode(data)
 		if err == nil {
-			c.Unborn = unborn
+			c.NoIssueTime = noIssueTime
 			cmds = append(cmds, c)
 		}
 		return err

@@ -15,10 +15,10 @@ func sample() *Command {
 		Replicas: []kv.ReplicaDescriptor{{Node: 1, Replica: 1}, {Node: 2, Replica: 3, Type: kv.NonVoter}}}
 	right := left.Clone()
 	right.RangeID, right.Start, right.End = 8, keys.Key("m"), keys.MaxKey
-	return &Command{ID: ID{1, 2}, Birth: 1 << 60, Term: 9, Proposer: 2, Batch: []byte("batch"), Split: &SplitTrigger{Left: left, Right: right, HighWater: hlc.Timestamp{WallNanos: 8, Logical: 9}, Locks: []byte("locks")},
+	return &Command{ID: ID{1, 2}, IssuedAt: 1 << 60, Term: 9, Proposer: 2, Batch: []byte("batch"), Split: &SplitTrigger{Left: left, Right: right, HighWater: hlc.Timestamp{WallNanos: 8, Logical: 9}, Locks: []byte("locks")},
 		ChangeDesc: &left, GCThreshold: hlc.Timestamp{WallNanos: 5, Logical: 6}, Digest: true, LogicalBytes: -12,
 		Freeze: &FreezeTrigger{Attempt: ID{3}, Left: 6, LeftStart: keys.Key("a"), LeftGeneration: 4, Generation: 5}, Unfreeze: &UnfreezeTrigger{Attempt: ID{4}},
-		Merge: &MergeTrigger{Attempt: ID{5}, Merged: right, LeftGeneration: 2, Right: 11, HighWater: hlc.Timestamp{WallNanos: 3, Logical: 1}, Horizon: 77}}
+		Merge: &MergeTrigger{Attempt: ID{5}, Merged: right, LeftGeneration: 2, Right: 11, HighWater: hlc.Timestamp{WallNanos: 3, Logical: 1}, DedupLowWater: 77}}
 }
 
 // Who knows no merges must not skip one, nor a descriptor whose mark it would lose (S20).
@@ -78,9 +78,9 @@ func TestNewerVersionIsRefused(t *testing.T) {
 }
 
 func TestEntriesOfVersion1AreRead(t *testing.T) {
-	cmds, err := DecodeEntry(AppendToEntry([]byte{versionUnborn}, sample().Encode()))
+	cmds, err := DecodeEntry(AppendToEntry([]byte{versionNoIssueTime}, sample().Encode()))
 	require.NoError(t, err)
-	require.True(t, cmds[0].Unborn)
+	require.True(t, cmds[0].NoIssueTime)
 }
 
 func FuzzDecodeEntry(f *testing.F) {

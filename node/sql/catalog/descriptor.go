@@ -130,7 +130,7 @@ const (
 // Header is what all descriptors have.
 type Header struct {
 	ID      ID
-	Version uint64 // 1 at birth, +1 with every committed change
+	Version uint64 // 1 at creation, +1 with every committed change
 	// Defined is the version that last changed the definition: schema locks make versions that do not.
 	// 0: Version.
 	Defined uint64

@@ -107,7 +107,7 @@ type JobInfo struct {
 type ViolationInfo struct {
 	Range       int64
 	Leaseholder int32
-	Status      string // stuck, being mended
+	Status      string // stuck, in progress
 	Since       time.Time
 	Reason      string
 }
@@ -116,7 +116,7 @@ type ViolationInfo struct {
 type EventInfo struct {
 	At          time.Time
 	Node        int32  // took part, and wrote it down
-	Kind        string // lease, replica, split, node, diary
+	Kind        string // lease, replica, split, node, gap
 	Range       int64  // 0: none
 	Other       int32  // another node that it concerns; 0: none
 	What, Cause string

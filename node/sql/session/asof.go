@@ -19,8 +19,8 @@ import (
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// PastReads says what replicas without the lease can answer (SAFETY S24). The server implements it.
-type PastReads interface {
+// HistoricalReads says what replicas without the lease can answer (SAFETY S24). The server implements it.
+type HistoricalReads interface {
 	// FollowerLag is how old what is read of some tables must be for the nearest replicas to answer,
 	// as a rule. The keys are the tables' first; without any, it holds for every table.
 	FollowerLag(tables []keys.Key) time.Duration
@@ -36,9 +36,9 @@ const (
 	withMinTimestamp      = "with_min_timestamp"
 )
 
-// enterPast makes the implicit block read at the time that the statement names, or the session's
+// beginAsOf makes the implicit block read at the time that the statement names, or the session's
 // setting. In an explicit block, BEGIN or SET TRANSACTION names the time.
-func (s *Session) enterPast(ctx context.Context, st *parser.Statement) error {
+func (s *Session) beginAsOf(ctx context.Context, st *parser.Statement) error {
 	if n := st.Node.GetExecuteStmt(); n != nil {
 		if ns := s.named[n.Name]; ns != nil {
 			st = ns.p.st
@@ -50,7 +50,7 @@ func (s *Session) enterPast(ctx context.Context, st *parser.Statement) error {
 	switch {
 	case st.AsOf == nil && !byDefault:
 		if !explicit && s.tx != nil && s.tx.past != nil {
-			return s.leavePast() // only planned so far
+			return s.endAsOf() // only planned so far
 		}
 		return nil
 	case !byDefault && !readsOnly(st):
@@ -62,7 +62,7 @@ func (s *Session) enterPast(ctx context.Context, st *parser.Statement) error {
 	case explicit, s.tx != nil && s.tx.past == st:
 		return nil // the block's time holds
 	}
-	if err := s.leavePast(); err != nil {
+	if err := s.endAsOf(); err != nil {
 		return err
 	}
 	if s.tx == nil {
@@ -110,8 +110,8 @@ func (s *Session) knownLag(st *parser.Statement, byDefault bool) (time.Duration,
 	return s.lag.lag, true
 }
 
-// leavePast ends the implicit block if nothing ran in it but the planner.
-func (s *Session) leavePast() error {
+// endAsOf ends the implicit block if nothing ran in it but the planner.
+func (s *Session) endAsOf() error {
 	if s.tx == nil {
 		return nil
 	}

@@ -43,7 +43,7 @@ type Config struct {
 	// Backends reaches the sessions of other nodes; nil: there are none.
 	Backends Backends
 	// Past says what replicas without the lease can answer; nil: nothing.
-	Past PastReads
+	Past HistoricalReads
 	// SQLAddr is the address that clients reach this node at, for inet_server_addr.
 	SQLAddr string
 	// QueryMemory bounds one statement's memory, SQLMemory that of all together, in bytes

@@ -180,7 +180,7 @@ func (pt *portal) once(ctx context.Context, f func(context.Context) error) error
 		return errFailedBlock()
 	}
 	err := s.interruptible(ctx, func(ctx context.Context) error {
-		if err := s.enterPast(ctx, pt.p.st); err != nil {
+		if err := s.beginAsOf(ctx, pt.p.st); err != nil {
 			return err
 		}
 		if err := s.startStatement(ctx, false); err != nil {
@@ -320,7 +320,7 @@ func (pt *portal) step(ctx context.Context, out client.RowWriter, maxRows int64,
 		s.statementEnv(ctx) // the statement that looked names up last has ended
 	}
 	if pt.run == nil {
-		if err := s.enterPast(ctx, pt.p.st); err != nil {
+		if err := s.beginAsOf(ctx, pt.p.st); err != nil {
 			return false, "", err
 		}
 		if cmd := pt.p.cmd; cmd != nil && cmd.schema && last {

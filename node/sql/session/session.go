@@ -215,7 +215,7 @@ func (s *Session) lookUp(ctx context.Context, st *parser.Statement, f func(conte
 		s.tx.kv.StepWithin() // names are those of now, not of the statement before
 	}
 	err := s.interruptible(ctx, func(ctx context.Context) error {
-		if err := s.enterPast(ctx, st); err != nil {
+		if err := s.beginAsOf(ctx, st); err != nil {
 			return err
 		}
 		return f(ctx)

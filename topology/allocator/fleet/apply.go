@@ -188,7 +188,7 @@ func (f *Fleet) remove(r *allocator.Range, id allocator.NodeID) {
 
 func (f *Fleet) transferLease(r *allocator.Range, c allocator.Change) {
 	rep := f.on(r, c.Node)
-	if rep == nil || rep.Type != allocator.Voter || !rep.CaughtUp || rep.Distrusted || !f.answers(c.Node) {
+	if rep == nil || rep.Type != allocator.Voter || !rep.CaughtUp || rep.Quarantined || !f.answers(c.Node) {
 		f.fault(r, c, "there is no voter with data that has caught up")
 		return
 	}
@@ -211,7 +211,7 @@ func (f *Fleet) margin(r *allocator.Range, tier topology.Tier) int {
 		d := f.domain(lost.Node, tier)
 		left[d] = 0
 		for _, rep := range r.Replicas {
-			if votes(rep.Type) && f.answers(rep.Node) && !rep.Distrusted && f.domain(rep.Node, tier) != d {
+			if votes(rep.Type) && f.answers(rep.Node) && !rep.Quarantined && f.domain(rep.Node, tier) != d {
 				left[d]++
 			}
 		}
@@ -230,7 +230,7 @@ func (f *Fleet) weakWithout(r *allocator.Range, id allocator.NodeID, tier topolo
 	for _, rep := range r.Replicas {
 		if votes(rep.Type) {
 			voters++
-			if f.answers(rep.Node) && !rep.Distrusted && f.domain(rep.Node, tier) != f.domain(id, tier) {
+			if f.answers(rep.Node) && !rep.Quarantined && f.domain(rep.Node, tier) != f.domain(id, tier) {
 				left++
 			}
 		}

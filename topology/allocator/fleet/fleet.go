@@ -177,7 +177,7 @@ func (f *Fleet) elect(r *allocator.Range) {
 		return
 	}
 	for _, rep := range r.Replicas {
-		if rep.Type == allocator.Voter && rep.CaughtUp && !rep.Distrusted && f.answers(rep.Node) {
+		if rep.Type == allocator.Voter && rep.CaughtUp && !rep.Quarantined && f.answers(rep.Node) {
 			r.Leaseholder, r.LeaseFor = rep.Node, 0
 			f.Counts.Elected++
 			return
@@ -185,7 +185,7 @@ func (f *Fleet) elect(r *allocator.Range) {
 	}
 	// All that answer have just come back: the one with the longest log leads; here, the first.
 	for i := range r.Replicas {
-		if rep := &r.Replicas[i]; rep.Type == allocator.Voter && !rep.Distrusted && f.answers(rep.Node) {
+		if rep := &r.Replicas[i]; rep.Type == allocator.Voter && !rep.Quarantined && f.answers(rep.Node) {
 			rep.CaughtUp, r.Leaseholder, r.LeaseFor = true, rep.Node, 0
 			return
 		}
@@ -197,7 +197,7 @@ func (f *Fleet) answers(id allocator.NodeID) bool { return f.Node(id).Health == 
 // acks reports whether a replica acknowledges entries: a quarantined one does, unless it was told not
 // to, or is gone.
 func (f *Fleet) acks(rep *allocator.Replica) bool {
-	return f.answers(rep.Node) && (!rep.Distrusted || rep.CaughtUp)
+	return f.answers(rep.Node) && (!rep.Quarantined || rep.CaughtUp)
 }
 
 func (f *Fleet) liveVoters(r *allocator.Range) (live, voters int) {

@@ -336,10 +336,10 @@ func (m *mischief) next() {
 	case 11:
 		r := &m.f.Ranges[m.rng.IntN(len(m.f.Ranges))]
 		rep := &r.Replicas[m.rng.IntN(len(r.Replicas))]
-		voters, data, distrusted := 0, 0, 0
+		voters, data, inQuarantine := 0, 0, 0
 		for _, o := range r.Replicas {
-			if o.Distrusted {
-				distrusted++
+			if o.Quarantined {
+				inQuarantine++
 			}
 			switch o.Type {
 			case allocator.Voter:
@@ -349,8 +349,8 @@ func (m *mischief) next() {
 				voters++
 			}
 		}
-		if distrusted == 0 && rep.Node != r.Leaseholder && voters >= 3 && data >= 2 { // a quorum is left, and the data
-			rep.Distrusted = true
+		if inQuarantine == 0 && rep.Node != r.Leaseholder && voters >= 3 && data >= 2 { // a quorum is left, and the data
+			rep.Quarantined = true
 		}
 	case 12:
 		r := &m.f.Ranges[m.rng.IntN(len(m.f.Ranges))]
