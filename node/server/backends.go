@@ -16,7 +16,6 @@ import (
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/client"
-	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/session"
 	"github.com/atolldb/atoll/node/wire"
@@ -114,7 +113,7 @@ const (
 	sessionFieldHoldMode   // this and those below follow the sessionFieldHolds that they belong to
 	sessionFieldHoldReads
 	sessionFieldHoldSerial
-	sessionFieldSending // follows sessionFieldState, which older nodes show as it is
+	sessionFieldSending
 )
 
 var errCorruptSessions = errors.New("server: corrupt encoding of sessions")
@@ -122,16 +121,12 @@ var errCorruptSessions = errors.New("server: corrupt encoding of sessions")
 func encodeSessions(all []catalog.SessionInfo) []byte {
 	b := []byte{sessionsVersion}
 	for i := range all[:min(len(all), maxSessions)] {
-		s := all[i]
-		sending := s.State == pgcatalog.StateSending
-		if sending {
-			s.State = "active"
-		}
+		s := &all[i]
 		m := wire.AppendUint(nil, sessionFieldPID, uint64(s.PID))
-		for n, v := range sessionTexts(&s) {
+		for n, v := range sessionTexts(s) {
 			m = wire.AppendString(m, sessionFieldDatabase+wire.Number(n), *v)
 		}
-		for n, v := range sessionTimes(&s) {
+		for n, v := range sessionTimes(s) {
 			if !v.IsZero() {
 				m = wire.AppendUint(m, sessionFieldBackendStart+wire.Number(n), uint64(v.UnixNano()))
 			}
@@ -156,7 +151,7 @@ func encodeSessions(all []catalog.SessionInfo) []byte {
 				m = wire.AppendUint(m, sessionFieldWantsReads, 1)
 			}
 		}
-		if sending {
+		if s.Sending {
 			m = wire.AppendUint(m, sessionFieldSending, 1)
 		}
 		b = wire.AppendBytes(b, sessionsField, m)
@@ -210,8 +205,8 @@ func decodeSessions(b []byte) (out []catalog.SessionInfo, waits []catalog.LockWa
 				s.Holds[len(s.Holds)-1].Reads = v != 0
 			case n == sessionFieldHoldSerial && len(s.Holds) > 0:
 				s.Holds[len(s.Holds)-1].Serial = v
-			case n == sessionFieldSending && v != 0:
-				s.State = pgcatalog.StateSending
+			case n == sessionFieldSending:
+				s.Sending = v != 0
 			}
 			return nil
 		})

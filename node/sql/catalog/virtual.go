@@ -59,6 +59,7 @@ type SessionInfo struct {
 	BackendStart, TxnStart, QueryStart, StateChange time.Time
 	Txn                                             kv.TxnID  // zero: no range knows of one
 	Wait                                            *LockWait // nil: it waits for nobody
+	Sending                                         bool      // its statement is writing to the client
 	Holds                                           []Hold
 	Wants                                           *Want // nil: it waits for no object
 }

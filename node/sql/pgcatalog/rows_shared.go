@@ -10,10 +10,6 @@ import (
 
 const encodingUTF8 = 6
 
-// StateSending is the state of an active session while it writes to its client. pg_stat_activity shows it
-// as active, with the wait event ClientWrite.
-const StateSending = "sending"
-
 func pgDatabase(s *scan) error {
 	snap, err := s.snapshot()
 	if err != nil {
@@ -342,11 +338,11 @@ func pgStatActivity(s *scan) error {
 		}
 		row = append(row, "backend_start", a.BackendStart, "xact_start", a.TxnStart, "query_start", a.QueryStart, "state_change", a.StateChange,
 			"query", a.Query, "backend_type", "client backend")
-		switch a.State {
-		case "active":
+		switch {
+		case a.Sending:
+			row = append(row, "state", a.State, "wait_event_type", "Client", "wait_event", "ClientWrite")
+		case a.State == "active":
 			row = append(row, "state", a.State)
-		case StateSending:
-			row = append(row, "state", "active", "wait_event_type", "Client", "wait_event", "ClientWrite")
 		default:
 			row = append(row, "state", a.State, "wait_event_type", "Client", "wait_event", "ClientRead")
 		}

@@ -13,7 +13,6 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/client"
-	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
@@ -88,9 +87,7 @@ func (e *Engine) Sessions() []catalog.SessionInfo {
 		a := s.activity.Load()
 		info := catalog.SessionInfo{PID: int32(s.pid), Database: s.database, User: s.loginUser, DatabaseID: s.databaseID, UserID: s.loginID, Client: s.remote, BackendStart: s.started,
 			Application: a.application, State: a.state, Query: a.query, TxnStart: a.txnStart, QueryStart: a.queryStart, StateChange: a.changeTime}
-		if a.state == stateActive && s.sending != nil && s.sending() {
-			info.State = pgcatalog.StateSending
-		}
+		info.Sending = a.state == stateActive && s.sending != nil && s.sending()
 		if t := s.kvActive.Load(); t != nil {
 			info.Txn = t.SentID()
 		}
