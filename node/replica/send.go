@@ -49,6 +49,7 @@ type execution struct {
 	waiting    bool // it waited for a lock: pushes may still look at it
 	look       bool // see execute
 	skipped    []silent
+	holders    holders
 
 	guardBuf concurrency.LatchGuard
 	reqBuf   concurrency.Request
@@ -209,6 +210,8 @@ func (x *execution) run() (*kv.BatchResponse, error) {
 		x.unlatch()
 		if err == nil && w != nil {
 			err = x.wait(w)
+		} else if errors.Is(err, errUnchecked) {
+			err = x.checkHolders()
 		}
 		if err != nil {
 			return nil, err
@@ -330,10 +333,7 @@ func (x *execution) takeTurn() (*concurrency.Waiter, error) {
 		ts := x.readTimestamp().Max(x.uncertaintyLimit())
 		if x.ba.WaitPolicy == kv.WaitError {
 			if b := locks.Conflict(x.req, s.Span, s.strength, ts); b != nil {
-				w, err := x.mayFail(b, s.Span, s.strength, ts)
-				if w != nil || err != nil {
-					return w, err
-				}
+				return nil, x.refuse(b)
 			}
 			continue
 		}
@@ -409,6 +409,12 @@ func (x *execution) evaluate() (br *kv.BatchResponse, w *concurrency.Waiter, don
 		return nil, w, false, err
 	}
 	x.skippedIntents(res.Skipped)
+	if len(x.holders.unchecked) > 0 {
+		if res.Batch != nil {
+			_ = res.Batch.Close()
+		}
+		return nil, nil, false, errUnchecked
+	}
 	for _, s := range x.skipped {
 		x.r.askAbout(s)
 	}

@@ -19,6 +19,24 @@ const maxAsked = 1000
 type skipped struct {
 	mu    sync.Mutex
 	asked map[kv.TxnID]time.Time
+	// slow are the holders whose check gave no answer in time. Each costs one batch that wait, and not all:
+	// from then on it is asked about in the background only.
+	slow map[kv.TxnID]bool
+}
+
+func (s *skipped) setSlow(id kv.TxnID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.slow == nil || len(s.slow) >= maxAsked {
+		s.slow = map[kv.TxnID]bool{}
+	}
+	s.slow[id] = true
+}
+
+func (s *skipped) isSlow(id kv.TxnID) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.slow[id]
 }
 
 // due reports whether it is time to ask about a transaction (again).
@@ -59,7 +77,7 @@ func (x *execution) lockedBy(key keys.Key, s kv.LockStrength) *concurrency.Block
 
 // skippedLock notes a row that is left out for somebody's lock.
 func (x *execution) skippedLock(b *concurrency.Blocker) {
-	if len(b.Txn.Key) > 0 && !b.Queued && time.Since(b.Since) > staleLock {
+	if len(b.Txn.Key) > 0 && !b.Queued && !x.doubts(&b.Txn, b.Key, b.Intent) && time.Since(b.Since) > staleLock {
 		x.skip(&b.Txn, b.Key)
 	}
 }
@@ -71,7 +89,7 @@ func (x *execution) skippedIntents(intents []mvcc.Intent) {
 	}
 	old := hlc.Timestamp{WallNanos: x.r.cfg.Clock.PhysicalNow().Add(-staleLock).UnixNano()}
 	for i := range intents {
-		if in := &intents[i]; in.Txn.WriteTimestamp.Less(old) {
+		if in := &intents[i]; !x.doubts(&in.Txn, in.Key, true) && in.Txn.WriteTimestamp.Less(old) {
 			x.skip(&in.Txn, in.Key)
 		}
 	}

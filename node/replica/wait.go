@@ -31,7 +31,11 @@ func (x *execution) metIntents(res *eval.Result) (*concurrency.Waiter, error) {
 	ts := in.Txn.WriteTimestamp.Max(x.readTimestamp()).Max(x.uncertaintyLimit())
 	if x.ba.WaitPolicy == kv.WaitError {
 		if b := x.t.locks.Conflict(x.req, span, strength, ts); b != nil {
-			return x.mayFail(b, span, strength, ts)
+			for i := range res.Intents[1:] { // those that are over go in one round
+				in := &res.Intents[i+1]
+				x.doubts(&in.Txn, in.Key, true)
+			}
+			return nil, x.refuse(b)
 		}
 		return nil, nil
 	}
@@ -58,25 +62,25 @@ func (x *execution) metLock(key keys.Key) (*concurrency.Waiter, error) {
 	strength := x.asked(key)
 	if x.ba.WaitPolicy == kv.WaitError {
 		if b := x.t.locks.Conflict(x.req, span, strength, hlc.Timestamp{}); b != nil {
-			return x.mayFail(b, span, strength, hlc.Timestamp{})
+			return nil, x.refuse(b)
 		}
 		return nil, nil
 	}
 	return x.t.locks.Enter(x.req, span, strength, hlc.Timestamp{})
 }
 
-// staleLock is the age from which NOWAIT asks about a holder before it believes it.
+// staleLock is the age from which the holder of a lock may have died.
 const staleLock = time.Second
 
-// mayFail is for NOWAIT: a conflict is an error, unless the holder may be over already. Then
-// it waits, and wait asks about the holder once.
-func (x *execution) mayFail(b *concurrency.Blocker, span keys.Span, s kv.LockStrength, ts hlc.Timestamp) (*concurrency.Waiter, error) {
-	fin, over := x.t.locks.Finished(b.Txn.ID)
-	over = over && fin.TS.LessEq(x.r.cfg.Clock.Now())
-	if x.attempts < 3 && len(b.Txn.Key) > 0 && (b.Intent || over || time.Since(b.Since) > staleLock) {
-		return x.t.locks.Enter(x.req, span, s, ts)
+// refuse is for NOWAIT: a conflict is an error, once the holder is checked.
+func (x *execution) refuse(b *concurrency.Blocker) error {
+	if !b.Queued && x.doubts(&b.Txn, b.Key, b.Intent) {
+		return errUnchecked
 	}
-	return nil, &kv.LockConflictError{Key: b.Key, Holder: b.Txn.ID}
+	if x.r.skipped.isSlow(b.Txn.ID) {
+		x.r.askAbout(silent{txn: &kv.Txn{TxnMeta: b.Txn}, intents: []keys.Span{{Key: b.Key}}})
+	}
+	return &kv.LockConflictError{Key: b.Key, Holder: b.Txn.ID}
 }
 
 // wait waits at w, without latches, until it is worth trying again. Short waits cost nothing
@@ -138,9 +142,6 @@ func (x *execution) holder(w *concurrency.Waiter) kv.TxnID {
 // pushDelay is how long to wait before asking about the holders: not at all if one is known
 // to be over, or an intent's transaction is old.
 func (x *execution) pushDelay(w *concurrency.Waiter) time.Duration {
-	if x.ba.WaitPolicy == kv.WaitError {
-		return 0
-	}
 	blockers, _ := x.t.locks.Blockers(w, 0)
 	for _, b := range blockers {
 		if _, over := x.t.locks.Finished(b.Txn.ID); over {
@@ -195,7 +196,7 @@ func (g *pushGroup) start() time.Duration {
 			continue
 		}
 		// On a hot row the holder changes all the time: each gets its own delay.
-		if age := time.Since(b.Since); !b.Intent && age < delay && g.x.ba.WaitPolicy != kv.WaitError {
+		if age := time.Since(b.Since); !b.Intent && age < delay {
 			next = min(next, max(delay-age, time.Millisecond))
 			continue
 		}
@@ -244,19 +245,11 @@ func (g *pushGroup) push(ctx context.Context, b concurrency.Blocker) pushed {
 		if g.reads {
 			req.Kind, req.PushTo = kv.PushTimestamp, x.readTimestamp().Max(x.uncertaintyLimit())
 		}
-		if x.ba.WaitPolicy == kv.WaitError {
-			req.Kind = kv.PushTouch
-		}
 		got, err := r.sendPush(ctx, req)
 		if err != nil {
 			return g.failed(p, err)
 		}
 		pushee = *got
-	}
-	if pushee.Status == kv.TxnStaging && x.ba.WaitPolicy == kv.WaitError {
-		r.askAbout(silent{txn: &pushee, intents: []keys.Span{{Key: b.Key}}})
-		p.err = &kv.LockConflictError{Key: b.Key, Holder: b.Txn.ID}
-		return p
 	}
 	if pushee.Status == kv.TxnStaging {
 		r.metrics.recoveries.Inc()
@@ -273,12 +266,7 @@ func (g *pushGroup) push(ctx context.Context, b concurrency.Blocker) pushed {
 	if err := x.clear(g.ctx, b, &pushee, g.reads); err != nil {
 		return g.failed(p, err)
 	}
-	if pushee.Status == kv.TxnPending {
-		if x.ba.WaitPolicy == kv.WaitError {
-			p.err = &kv.LockConflictError{Key: b.Key, Holder: b.Txn.ID}
-		}
-		p.again = true
-	}
+	p.again = pushee.Status == kv.TxnPending
 	return p
 }
 
