@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"time"
@@ -27,8 +28,10 @@ func TestCleanupsDoNotWaitForOthers(t *testing.T) {
 			require.NoError(t, err)
 			return tx
 		}
+		impatient, cancel := context.WithCancel(t.Context())
+		cancel() // so that all these cleanups are under way at once
 		for i := range 200 {
-			require.NoError(t, lock(fmt.Sprint("a", i)).Rollback(t.Context()))
+			require.NoError(t, lock(fmt.Sprint("a", i)).Rollback(impatient))
 		}
 		for _, end := range []func(*Txn) error{
 			func(tx *Txn) error { return tx.Commit(t.Context()) },

@@ -28,7 +28,7 @@ func (t *Txn) Commit(ctx context.Context) error {
 		if err := t.proveLocks(ctx, keys.Span{}); err != nil {
 			return err
 		}
-		return t.commitReadOnly()
+		return t.commitReadOnly(ctx)
 	}
 	defer t.countBuffer()
 	prepare, cancel := context.WithTimeout(ctx, commitTimeout)
@@ -79,11 +79,11 @@ func (t *Txn) commitLockTimeout() time.Duration {
 
 // commitReadOnly ends a transaction that wrote nothing: what it read was true at its read
 // timestamp, wherever its write timestamp was pushed.
-func (t *Txn) commitReadOnly() error {
+func (t *Txn) commitReadOnly(ctx context.Context) error {
 	t.db.met.readOnly.Inc()
 	ts := t.txn.ReadTimestamp.Max(t.lockTimestamp)
 	t.state = committed
-	t.release()
+	t.db.awaitRelease(ctx, t.release())
 	if t.opts.ReadTimestamp.IsEmpty() {
 		return t.finish(ts)
 	}

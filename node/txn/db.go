@@ -55,6 +55,9 @@ const (
 	commitLockTimeout = 20 * time.Second
 	// settleTimeout bounds the search for an outcome after it.
 	settleTimeout = kv.OutcomeTimeout - commitTimeout
+	// releaseWait bounds how long a rollback, or a commit without writes, waits for the release of its locks:
+	// their leaseholder may be gone.
+	releaseWait = 250 * time.Millisecond
 	// cleanupTimeout bounds one background resolution.
 	cleanupTimeout = 10 * time.Second
 	// maxQueued bounds the background resolutions that wait for their turn; a transaction that

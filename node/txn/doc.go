@@ -18,7 +18,8 @@
 //     parallel commit that failed only for its timestamp goes on with, go this way.
 //
 // The client is answered after the commit wait (S1). Locks and intents are resolved in the
-// background (S13).
+// background (S13). A rollback, and a commit without writes, wait briefly for that: nothing else
+// tells the ranges of their end. After other commits, NOWAIT and SKIP LOCKED ask the record's range.
 //
 // # Settled snapshots
 //

@@ -482,9 +482,9 @@ func (t *Txn) newIncarnation() {
 	t.abortedID.Store(nil)
 }
 
-// Rollback takes everything back. Locks and intents are released in the background. It is
+// Rollback takes everything back, and waits briefly for the release of locks and intents (awaitRelease). It is
 // harmless after the end of the transaction.
-func (t *Txn) Rollback(context.Context) error {
+func (t *Txn) Rollback(ctx context.Context) error {
 	if t.state != active {
 		return nil
 	}
@@ -492,20 +492,42 @@ func (t *Txn) Rollback(context.Context) error {
 	t.db.met.rollbacks.Inc()
 	t.buf.reset()
 	t.countBuffer()
-	t.release()
+	t.db.awaitRelease(ctx, t.release())
 	return nil
 }
 
-// release aborts the record and releases all locks and intents in the background.
-func (t *Txn) release() {
+// release aborts the record and releases all locks and intents in the background. The result is closed
+// when that has ended; it is nil if there is nothing to release.
+func (t *Txn) release() <-chan struct{} {
 	t.db.hb.remove(t)
 	if t.locks.empty() || len(t.txn.Key) == 0 {
-		return
+		return nil
 	}
 	p := *t.proto(t.seq)
 	spans := append([]keys.Span(nil), t.locks.list...)
 	record := t.everFlushed || t.db.hb.sent(t)
-	t.db.background(func(ctx context.Context) { t.db.abort(ctx, &p, spans, record) })
+	done := make(chan struct{})
+	t.db.background(func(ctx context.Context) {
+		defer close(done)
+		t.db.abort(ctx, &p, spans, record)
+	})
+	return done
+}
+
+// awaitRelease waits for a release, for at most releaseWait. Before it arrives, no range can know that the
+// transaction is over, and NOWAIT and SKIP LOCKED would find its rows held after its client has the answer.
+func (db *DB) awaitRelease(ctx context.Context, done <-chan struct{}) {
+	if done == nil {
+		return
+	}
+	timer := time.NewTimer(releaseWait)
+	defer timer.Stop()
+	select {
+	case <-done:
+	case <-timer.C:
+	case <-ctx.Done():
+	case <-db.ctx.Done():
+	}
 }
 
 // abort ends a transaction's record, if there may be one, and resolves spans.
