@@ -13,7 +13,7 @@ import (
 
 // Frozen is a range in which nothing is evaluated: the exclusive latch of a split or merge (S20).
 type Frozen struct {
-	// Term is the lease term's: the command must carry it (S5).
+	// Term is the raft term of the lease: the command must carry it (S5).
 	Term uint64
 	// HighWater is the highest timestamp at which anything was read, or promised closed.
 	HighWater hlc.Timestamp

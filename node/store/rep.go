@@ -76,7 +76,7 @@ type rep struct {
 
 	busy      atomic.Bool // a queue works on it
 	finishing finishing
-	streaks   map[string]failureStreak // by the kind of work; whoever is busy with the range owns it
+	streaks   map[string]failureStreak // by the kind of work; the range's running job owns it
 	// inQuarantine: this replica serves nothing, and gives a lease away.
 	inQuarantine     atomic.Bool
 	quarantinedCount atomic.Int32 // quarantined replicas of the range, as last seen by its leaseholder
@@ -86,7 +86,7 @@ type rep struct {
 	atRisk           atomic.Bool  // a witness had to drop what only one failure domain has (S22)
 	size             atomic.Int64 // as last measured
 	load             load
-	hotSpotWarned    time.Time        // when a hot spot was mentioned; whoever is busy with the range owns it
+	hotSpotWarned    time.Time        // when a hot spot was mentioned; the range's running job owns it
 	leaseAsked       time.Time        // when the next range's lease was asked for; as hotSpotWarned
 	wantedAt         atomic.Int64     // when the boundary at its start was still needed, Unix nanoseconds
 	metaGen          atomic.Int64     // generation that the meta record is known to have

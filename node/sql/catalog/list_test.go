@@ -108,7 +108,7 @@ func TestListIsKept(t *testing.T) {
 	})
 }
 
-// TestListFollowsChanges: after any changes, the list that a node keeps up equals one that is read anew.
+// TestListFollowsChanges: after any changes, the list that a node keeps up equals one that is read from scratch.
 func TestListFollowsChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -132,8 +132,8 @@ func TestListFollowsChanges(t *testing.T) {
 			return out
 		}
 		compare := func(col *catalog.Collection) {
-			anew := catalog.NewManager(catalog.Config{DB: c.db, Node: 2}).NewCollection(col.Txn())
-			require.Equal(t, dump(anew), dump(col))
+			fresh := catalog.NewManager(catalog.Config{DB: c.db, Node: 2}).NewCollection(col.Txn())
+			require.Equal(t, dump(fresh), dump(col))
 		}
 		require.NoError(t, c.run(ctx, 0, func(ctx context.Context, col *catalog.Collection) error {
 			return catalog.PutComment(ctx, col.Txn(), catalog.Comment{Object: 1, Text: strings.Repeat("x", 100_000)})

@@ -32,7 +32,7 @@ const (
 	firstStall = 250 * time.Millisecond
 	// defaultStall is that limit if none is set.
 	defaultStall = time.Second
-	// maxPassed is how often other locks may go first after a request was ready. Then it tries at once.
+	// maxPassed is how often other locks may go before a request. Then it tries at once, without watching users.
 	maxPassed = 3
 )
 
