@@ -28,15 +28,22 @@ down: ## end both, and remove all of it, volumes included
 deps-kube: ## what the local Kubernetes needs: containerd, runc, CNI plugins, nftables
 	@.ci/deps kube
 
-image: deps ## bin/atoll-image.tar, an OCI image, given to the local Kubernetes if it is up (ARCH=arm64 needs a cross compiler)
-	$(GO) run ./infra/image/cmd/atoll-image $(if $(ARCH),--arch $(ARCH)) --name $(IMAGE) -o bin/atoll-image.tar
-	$(if $(filter-out $(shell $(GO) env GOHOSTARCH),$(ARCH)),,$(GO) run ./infra/local/cmd/localkube load --if-up bin/atoll-image.tar)
+# The go command knows when these are up to date.
+.PHONY: bin/atoll-image bin/localkube
+bin/atoll-image:
+	$(GO) build -C infra $(GO_FLAGS) -o ../$@ ./image/cmd/atoll-image
+bin/localkube:
+	$(GO) build -C infra $(GO_FLAGS) -o ../$@ ./local/cmd/localkube
 
-kube-up: deps-kube ## a real Kubernetes of three zones on this machine (root; builds it the first time: some 22 minutes of CPU)
-	$(GO) run ./infra/local/cmd/localkube up
+image: deps bin/atoll-image bin/localkube ## bin/atoll-image.tar, an OCI image, given to the local Kubernetes if it is up (ARCH=arm64 needs a cross compiler)
+	bin/atoll-image $(if $(ARCH),--arch $(ARCH)) --name $(IMAGE) -o bin/atoll-image.tar
+	$(if $(filter-out $(shell $(GO) env GOHOSTARCH),$(ARCH)),,bin/localkube load --if-up bin/atoll-image.tar)
 
-kube-down: ## end it and remove all of it, volumes included
-	$(GO) run ./infra/local/cmd/localkube down
+kube-up: deps-kube bin/localkube ## a real Kubernetes of three zones on this machine (root; builds it the first time: some 22 minutes of CPU)
+	bin/localkube up
+
+kube-down: bin/localkube ## end it and remove all of it, volumes included
+	bin/localkube down
 
 deps-test: ## the same, and drivers that the end-to-end tests use
 	@.ci/deps test
@@ -63,6 +70,7 @@ sim-planted: ## the bugs that are planted to show that the checkers bite, each l
 
 test-e2e: deps-test build ## the real binary, real processes, psql and pgbench, the local Kubernetes, its zones lost (make up is part of it)
 	$(GO) test ./tests/... -count=1 -timeout 30m -v
+	$(GO) test -C infra -count=1 -timeout 30m -v ./tests/...
 	$(MAKE) zone-test
 
 nemesis: deps build ## applications at every isolation level while nodes are lost and tables change: make nemesis [FOR=10m] [SEED=n]

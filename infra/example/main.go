@@ -1,5 +1,12 @@
 // Command example uses Atoll as a Go package in a Pulumi program of its own: the database beside
 // the application that needs it. Copy it, with a Pulumi.yaml that says runtime: go.
+//
+// The packages are in the module github.com/atolldb/atoll/infra, which takes the policies from the
+// database's module. Go ignores the replace directives of a dependency, so point your go.mod to a
+// clone for both:
+//
+//	go mod edit -replace github.com/atolldb/atoll=../atoll -replace github.com/atolldb/atoll/infra=../atoll/infra
+//	go mod tidy
 package main
 
 import (

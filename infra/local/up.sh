@@ -9,9 +9,9 @@ image=${IMAGE:-localhost/atoll:dev}
 state=$HOME/.local/state/atoll/pulumi
 
 localkube=bin/localkube
-go build -trimpath -o "$localkube" ./infra/local/cmd/localkube
+go build -C infra -trimpath -o "../$localkube" ./local/cmd/localkube
 PATH=$("$localkube" pulumi)
-standin=$(go run ./tests/kubeprovider/ensure -out bin/pulumi-standin)
+standin=$(go run -C infra ./tests/kubeprovider/ensure -out ../bin/pulumi-standin)
 [ -z "$standin" ] || PATH=$standin:$PATH
 export PATH
 mkdir -p "$state"
@@ -27,7 +27,8 @@ up)
     # More zones than the stack has, where ZONES says so: for those it may get later. A Kubernetes that runs keeps its own.
     [ -d "$HOME/.local/state/atoll/atoll" ] && ZONES=
     "$localkube" up ${ZONES:+--zones "$ZONES"}
-    go run ./infra/image/cmd/atoll-image --name "$image" -o bin/atoll-image.tar
+    go build -C infra -trimpath -o ../bin/atoll-image ./image/cmd/atoll-image
+    bin/atoll-image --name "$image" -o bin/atoll-image.tar
     "$localkube" load bin/atoll-image.tar
     pulumi stack select --create local
     pulumi up --stack local --yes --skip-preview

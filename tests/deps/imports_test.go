@@ -26,7 +26,6 @@ var rules = []rule{
 	{pkgs: "node/", forbid: []string{module + "infra"}, deep: true, why: "node never knows who provisions it"},
 	{pkgs: "topology", forbid: []string{module + "node", module + "infra", module + "policies", "github.com/", "k8s.io/", "go.yaml.in/"}, allow: []string{module + "topology"}, deep: true,
 		why: "topology is pure: the standard library only"},
-	{pkgs: "infra", forbid: []string{module + "node"}, deep: true, why: "infra deploys the node's image; it never knows its code"},
 	{pkgs: "policies", forbid: []string{module + "node", module + "infra", "github.com/pulumi/", "k8s.io/"}, deep: true, why: "policies know topology and nothing above it"},
 	{pkgs: "node/sql", forbid: []string{module + "node/store", module + "node/replica", module + "node/mvcc", module + "node/storage",
 		module + "node/rpc", module + "node/raftnet", module + "node/liveness", module + "node/pgwire"}, why: "sql sees data only through txn"},
@@ -102,16 +101,23 @@ func below(pkg, prefix string) bool {
 
 func imports(t *testing.T, format string) map[string][]string {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-f", format, module+"...")
-	cmd.Dir = "../.."
-	out, err := cmd.Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
 	m := map[string][]string{}
-	for _, line := range strings.Split(strings.TrimSpace(string(out)), "\n") {
+	for _, line := range goLines(t, "list", "-f", format, "./...") {
 		f := strings.Fields(line)
 		m[f[0]] = f[1:]
 	}
 	return m
+}
+
+// goLines runs the go command in the database's module and returns the lines that it prints.
+func goLines(t *testing.T, args ...string) []string {
+	t.Helper()
+	var stderr strings.Builder
+	cmd := exec.Command("go", args...)
+	cmd.Dir, cmd.Stderr = root, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("go %s: %v\n%s", strings.Join(args, " "), err, &stderr)
+	}
+	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }

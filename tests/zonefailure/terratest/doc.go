@@ -10,6 +10,6 @@
 // (deploy, inspect, faults, change, policy, drift, destroy) are Terratest's: SKIP_<stage>=1 leaves one out. The
 // stack is up at the end; where a promise was broken the workload's tables stay, in schema zone_failure.
 //
-// It is a module of its own: Terratest brings the SDKs of three clouds, which the database's module
-// must not ask for.
+// It is a module of its own: Terratest brings the SDKs of three clouds, which neither the database
+// nor infra should ask for.
 package terratest

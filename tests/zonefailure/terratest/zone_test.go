@@ -282,7 +282,8 @@ func (s *stack) nextImage() string {
 	}
 	const image = "localhost/atoll:next"
 	tar := filepath.Join(s.t.TempDir(), "image.tar")
-	require.NoError(s.t, shell.RunCommandE(s.t, shell.Command{Command: "go", Args: []string{"run", "./infra/image/cmd/atoll-image", "--name", image, "-o", tar}, WorkingDir: root, Logger: logger.Discard}))
+	require.NoError(s.t, shell.RunCommandE(s.t, shell.Command{Command: "make", Args: []string{"bin/atoll-image"}, WorkingDir: root, Logger: logger.Discard}))
+	require.NoError(s.t, shell.RunCommandE(s.t, shell.Command{Command: "bin/atoll-image", Args: []string{"--name", image, "-o", tar}, WorkingDir: root, Logger: logger.Discard}))
 	s.localkube("load", tar)
 	return image
 }

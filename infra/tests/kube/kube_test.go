@@ -47,7 +47,7 @@ func newCluster(t *testing.T) *cluster {
 	}
 	dir := t.TempDir()
 	k := &cluster{t: t, program: filepath.Join(dir, "localkube"), state: filepath.Join(dir, "state")}
-	k.run("go", "build", "-o", k.program, "../../infra/local/cmd/localkube")
+	k.run("go", "build", "-o", k.program, "../../local/cmd/localkube")
 	if out, err := exec.Command(k.program, "check").CombinedOutput(); err != nil {
 		t.Skipf("this machine cannot run it: %s", out)
 	}
@@ -267,7 +267,7 @@ func (k *cluster) loadEcho() {
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := cmd.CombinedOutput()
 	require.NoError(k.t, err, string(out))
-	k.run("go", "run", "../../infra/image/cmd/atoll-image", "--binary", binary, "--name", "localhost/echo:test", "-o", archive)
+	k.run("go", "run", "../../image/cmd/atoll-image", "--binary", binary, "--name", "localhost/echo:test", "-o", archive)
 	k.t.Log(k.localkube("load", archive))
 }
 

@@ -22,7 +22,7 @@ const plugin = "4.23.0"
 const downloadTimeout = 2 * time.Minute
 
 func main() {
-	out := flag.String("out", "bin/pulumi-standin", "folder of the stand-in")
+	out := flag.String("out", "../bin/pulumi-standin", "folder of the stand-in")
 	offline := flag.Bool("offline", false, "do not try to download the official plugin")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -100,8 +100,9 @@ func installOfficial(ctx context.Context) error {
 	return nil
 }
 
+// buildStandIn needs a working directory in the infra module.
 func buildStandIn(ctx context.Context, binary string) error {
-	cmd := exec.CommandContext(ctx, "go", "build", "-o", binary, "github.com/atolldb/atoll/tests/kubeprovider")
+	cmd := exec.CommandContext(ctx, "go", "build", "-o", binary, "github.com/atolldb/atoll/infra/tests/kubeprovider")
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	return cmd.Run()
 }
