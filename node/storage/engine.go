@@ -160,10 +160,8 @@ func (e *engine) open(configure func(*engine, *pebble.Options) error) error {
 	if err != nil {
 		return e.openError(err)
 	}
-	if desc.Exists {
-		if err := e.checkManifest(desc.ManifestFilename); err != nil {
-			return e.cannotOpen(err)
-		}
+	if err := e.checkManifest(desc); err != nil {
+		return e.cannotOpen(err)
 	}
 	for again := desc.FormatMajorVersion < pebbleFormat && e.kind == logKind; ; again = false {
 		po := e.pebbleOptions()
@@ -188,7 +186,7 @@ const keptMemTables = 2
 
 func (e *engine) pebbleOptions() *pebble.Options {
 	o := &pebble.Options{
-		FS:                          e.opts.FS,
+		FS:                          manifestRecorder{e.opts.FS},
 		Lock:                        e.lock,
 		Logger:                      pebbleLogger{e},
 		FormatMajorVersion:          pebbleFormat,

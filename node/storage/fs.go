@@ -79,7 +79,7 @@ func createFormat(fs FS, dir, path, kind string) error {
 		return fmt.Errorf("storage: listing %s: %w", dir, err)
 	}
 	for _, n := range names {
-		if strings.HasPrefix(n, "MANIFEST-") {
+		if strings.HasPrefix(n, manifestPrefix) {
 			return fmt.Errorf("storage: %s holds a database (%s) but no %s; it is damaged or not Atoll's", dir, n, formatFile)
 		}
 	}

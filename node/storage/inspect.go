@@ -1,16 +1,13 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"regexp"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/record"
 )
 
 // InspectState opens a damaged state engine, to tell what the damage affects. It writes nothing.
@@ -95,42 +92,4 @@ func (e *engine) lostTable(refusal error) *DamagedError {
 		}
 	}
 	return nil
-}
-
-// checkManifest looks for damage in Pebble's list of files. Pebble takes any record that it can't read
-// for one that a crash cut off. It would go on without the later ones, and delete the files that they
-// list (SAFETY S15). But it syncs each record before it writes the next: only the last can be cut off.
-func (e *engine) checkManifest(path string) error {
-	f, err := e.opts.FS.Open(path)
-	if err != nil {
-		return err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(f)
-	if err != nil {
-		return err
-	}
-	r := record.NewReader(bytes.NewReader(data), 0)
-	var at int64 // of the first record that can't be read
-	for err == nil {
-		at = r.Offset()
-		err = skipRecord(r)
-	}
-	// A record's header is a checksum (4 bytes), a length (2) and a type.
-	const typeAt, wholeRecord = 6, 1
-	for i := int(at) + 1; i+typeAt < len(data); i++ {
-		if data[i+typeAt] == wholeRecord && skipRecord(record.NewReader(bytes.NewReader(data[i:]), 0)) == nil {
-			return &DamagedError{Dir: e.opts.Dir, Path: path, holds: "which lists the files of all ranges of this store",
-				Err: fmt.Errorf("the record at byte %d can't be read, but a later one can", at)}
-		}
-	}
-	return nil
-}
-
-func skipRecord(r *record.Reader) error {
-	rec, err := r.Next()
-	if err == nil {
-		_, err = io.Copy(io.Discard, rec)
-	}
-	return err
 }

@@ -51,7 +51,7 @@ func OpenLog(o LogOptions) (*LogEngine, error) {
 	e, err := openEngine(logKind, o, func(e *engine, po *pebble.Options) error {
 		po.WALBytesPerSync = 512 << 10
 		po.L0CompactionThreshold = 4
-		newest, err := openNewestWAL(e.opts.FS, e.opts.Dir)
+		newest, err := openNewestWAL(po.FS, e.opts.Dir)
 		if err != nil {
 			return err
 		}
