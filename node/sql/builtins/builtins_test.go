@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/atolldb/atoll/node/sql/pgregex"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -59,13 +60,6 @@ func TestImplemented(t *testing.T) {
 	}
 }
 
-func TestRegexUnsupported(t *testing.T) {
-	for _, p := range []string{`(a)\1`, `(?=a)`, `(?!a)`, `(?<=a)b`, `[[:<:]]a`, `\m.`} {
-		_, err := compileRegex(&EvalContext{}, p, regexOptions{})
-		require.ErrorContains(t, err, "0A000", p)
-	}
-}
-
 func TestIntegersAllocateNothing(t *testing.T) {
 	args := []types.Datum{types.NewInt(7), types.NewInt(5)}
 	var evals []Eval
@@ -103,8 +97,8 @@ func FuzzRegexAndLike(f *testing.F) {
 		}
 	}
 	f.Fuzz(func(t *testing.T, s, p string) {
-		if re, err := compileRegex(&EvalContext{}, p, regexOptions{}); err == nil {
-			re.MatchString(s)
+		if re, err := pgregex.Compile(&EvalContext{}, p, pgregex.Options{}); err == nil {
+			re.Match(&EvalContext{}, s)
 		}
 		if ok, err := like(&EvalContext{}, s, s); err == nil && !strings.ContainsAny(s, `\%_`) {
 			require.True(t, ok)

@@ -68,6 +68,9 @@ func (c *EvalContext) step() bool {
 	return c.refusal != nil || c.steps%stopSteps == 0 && c.Stop()
 }
 
+// Refused reports whether a function could not go on. Unlike Stop, it does not check for cancellation.
+func (c *EvalContext) Refused() bool { return c.refusal != nil }
+
 // Refusal returns why a function could not go on, and forgets it.
 func (c *EvalContext) Refusal() error {
 	err := c.refusal

@@ -6,17 +6,18 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgregex"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
 func regexFuncs(r *registry) {
 	match := func(fold, negate bool) Eval {
 		return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-			re, err := compileRegex(ctx, a[1].Str(), regexOptions{fold: fold})
+			re, err := pgregex.Compile(ctx, a[1].Str(), pgregex.Options{Fold: fold})
 			if err != nil {
 				return types.Null, err
 			}
-			return types.NewBool(re.match(ctx, a[0].Str()) != negate), nil
+			return types.NewBool(re.Match(ctx, a[0].Str()) != negate), nil
 		}
 	}
 	for _, t := range []string{"text", "name"} {
@@ -40,22 +41,22 @@ func regexFuncs(r *registry) {
 		if err != nil {
 			return types.Null, err
 		}
-		re, err := compileRegex(ctx, a[1].Str(), o)
+		re, err := pgregex.Compile(ctx, a[1].Str(), o)
 		if err != nil {
 			return types.Null, err
 		}
-		return types.NewBool(re.match(ctx, a[0].Str())), nil
+		return types.NewBool(re.Match(ctx, a[0].Str())), nil
 	}, "regexp_like", "regexp_like_no_flags")
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		o, err := funcFlags(a, 2, "regexp_match")
 		if err != nil {
 			return types.Null, err
 		}
-		re, err := compileGroups(ctx, a[1].Str(), o)
+		re, err := pgregex.CompileGroups(ctx, a[1].Str(), o)
 		if err != nil {
 			return types.Null, err
 		}
-		m := re.first(ctx, a[0].Str())
+		m := re.First(ctx, a[0].Str())
 		if m == nil {
 			return types.Null, nil
 		}
@@ -71,12 +72,12 @@ func regexFuncs(r *registry) {
 }
 
 // funcFlags reads the flags argument, in which a function that finds one match refuses g.
-func funcFlags(a []types.Datum, i int, name string) (regexOptions, error) {
+func funcFlags(a []types.Datum, i int, name string) (pgregex.Options, error) {
 	if len(a) <= i {
-		return regexOptions{}, nil
+		return pgregex.Options{}, nil
 	}
-	o, err := parseRegexFlags(a[i].Str())
-	if err != nil || !o.global {
+	o, global, err := pgregex.ParseFlags(a[i].Str())
+	if err != nil || !global {
 		return o, err
 	}
 	e := pgerror.New(pgerrcode.InvalidParameterValue, "%s() does not support the \"global\" option", name)
@@ -88,11 +89,11 @@ func funcFlags(a []types.Datum, i int, name string) (regexOptions, error) {
 
 // regexSubstring is the first capture, or the match if there is none.
 func regexSubstring(ctx *EvalContext, s, pattern string) (types.Datum, error) {
-	re, err := compileGroups(ctx, pattern, regexOptions{})
+	re, err := pgregex.CompileGroups(ctx, pattern, pgregex.Options{})
 	if err != nil {
 		return types.Null, err
 	}
-	m := re.first(ctx, s)
+	m := re.First(ctx, s)
 	switch {
 	case m == nil:
 		return types.Null, nil
@@ -125,13 +126,13 @@ func regexSplit(ctx *EvalContext, a []types.Datum, f func(types.Datum) (bool, er
 	if err != nil {
 		return err
 	}
-	re, err := compileRegex(ctx, a[1].Str(), o)
+	re, err := pgregex.Compile(ctx, a[1].Str(), o)
 	if err != nil {
 		return err
 	}
 	s := a[0].Str()
 	prev, more := 0, true
-	re.all(ctx, s, 0, func(m []int) bool {
+	re.All(ctx, s, 0, func(m []int) bool {
 		if m[0] == m[1] && (m[0] == 0 || m[0] >= len(s)) {
 			return true // an empty match at either end splits nothing
 		}
@@ -159,21 +160,20 @@ func regexpSplitSet(ctx *EvalContext, a []types.Datum, emit func([]types.Datum) 
 }
 
 func regexpMatchesSet(ctx *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
-	var o regexOptions
+	var o pgregex.Options
+	var global bool
 	var err error
 	if len(a) > 2 {
-		if o, err = parseRegexFlags(a[2].Str()); err != nil {
+		if o, global, err = pgregex.ParseFlags(a[2].Str()); err != nil {
 			return err
 		}
 	}
-	global := o.global
-	o.global = false
-	re, err := compileGroups(ctx, a[1].Str(), o)
+	re, err := pgregex.CompileGroups(ctx, a[1].Str(), o)
 	if err != nil {
 		return err
 	}
 	s, one := a[0].Str(), emitOne(emit)
-	re.allMatches(ctx, s, 0, func(m []int) bool {
+	re.AllMatches(ctx, s, 0, func(m []int) bool {
 		more := false
 		more, err = one(captures(s, m))
 		return more && err == nil && global
@@ -193,7 +193,7 @@ func regexCount(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 	if err != nil {
 		return types.Null, err
 	}
-	re, err := compileRegex(ctx, a[1].Str(), o)
+	re, err := pgregex.Compile(ctx, a[1].Str(), o)
 	if err != nil {
 		return types.Null, err
 	}
@@ -202,7 +202,7 @@ func regexCount(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		return types.NewInt(0), nil
 	}
 	n := 0
-	re.allMatches(ctx, a[0].Str(), from, func([]int) bool {
+	re.AllMatches(ctx, a[0].Str(), from, func([]int) bool {
 		n++
 		return true
 	})
@@ -225,7 +225,7 @@ func byteOffset(s string, n int64) int {
 
 func regexReplaceFuncs(r *registry) {
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		return regexReplace(ctx, a[0].Str(), a[1].Str(), a[2].Str(), regexOptions{}, 1, 1)
+		return regexReplace(ctx, a[0].Str(), a[1].Str(), a[2].Str(), pgregex.Options{}, 1, 1)
 	}, "textregexreplace_noopt")
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		flags := a[3].Str()
@@ -233,19 +233,19 @@ func regexReplaceFuncs(r *registry) {
 			return types.Null, pgerror.New(pgerrcode.InvalidParameterValue, "invalid regular expression option: \"%s\"", flags[:1]).
 				WithHint("If you meant to use regexp_replace() with a start parameter, cast the fourth argument to integer explicitly.")
 		}
-		o, err := parseRegexFlags(flags)
+		o, global, err := pgregex.ParseFlags(flags)
 		if err != nil {
 			return types.Null, err
 		}
 		n := 1
-		if o.global {
+		if global {
 			n = 0
 		}
 		return regexReplace(ctx, a[0].Str(), a[1].Str(), a[2].Str(), o, 1, n)
 	}, "textregexreplace")
 	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		start, n := a[3].Int(), int64(1)
-		var o regexOptions
+		var o pgregex.Options
 		var err error
 		if len(a) > 4 {
 			n = a[4].Int()
@@ -257,21 +257,19 @@ func regexReplaceFuncs(r *registry) {
 			return types.Null, pgerror.New(pgerrcode.InvalidParameterValue, "invalid value for parameter \"%s\": %d", "n", n)
 		}
 		if len(a) > 5 {
-			if o, err = parseRegexFlags(a[5].Str()); err != nil {
+			if o, _, err = pgregex.ParseFlags(a[5].Str()); err != nil {
 				return types.Null, err
 			}
-			o.global = false
 		}
 		return regexReplace(ctx, a[0].Str(), a[1].Str(), a[2].Str(), o, start, int(n))
 	}, "textregexreplace_extended", "textregexreplace_extended_no_flags", "textregexreplace_extended_no_n")
 }
 
 // regexReplace replaces the n-th match from character start on; all of them if n is 0.
-func regexReplace(ctx *EvalContext, s, pattern, repl string, o regexOptions, start int64, n int) (types.Datum, error) {
-	o.global = false
-	compile := compileRegex
+func regexReplace(ctx *EvalContext, s, pattern, repl string, o pgregex.Options, start int64, n int) (types.Datum, error) {
+	compile := pgregex.Compile
 	if strings.Contains(repl, `\`) { // perhaps \1
-		compile = compileGroups
+		compile = pgregex.CompileGroups
 	}
 	re, err := compile(ctx, pattern, o)
 	if err != nil {
@@ -283,7 +281,7 @@ func regexReplace(ctx *EvalContext, s, pattern, repl string, o regexOptions, sta
 	}
 	b := text{ctx: ctx}
 	last, count := 0, 0
-	re.allMatches(ctx, s, from, func(m []int) bool {
+	re.AllMatches(ctx, s, from, func(m []int) bool {
 		if count++; n > 0 && count != n {
 			return true
 		}

@@ -689,3 +689,7 @@ func (p *dateParser) year() int64 {
 	}
 	return cc*100 + 1
 }
+
+func isWordByte(c byte) bool {
+	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
+}

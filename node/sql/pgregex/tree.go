@@ -1,4 +1,4 @@
-package builtins
+package pgregex
 
 import (
 	"fmt"
@@ -9,10 +9,10 @@ import (
 //
 // Package regexp prefers what a backtracking search finds first. PostgreSQL divides a match from the
 // left: each part takes as much as it can while the rest still matches what is left, or as little if it
-// is not greedy. A part is a group, or all that stands between groups; x+ with groups in it is x* and
+// is not greedy. A part is a group, or all that is between groups; x+ with groups in it is x* and
 // then x, whose groups count; of alternatives the first that fits is taken. '(a|ab)(b?)' divides "ab"
-// into "ab" and "" there, and into "a" and "b" here. Where the two may differ, the match is divided anew
-// (regexdivide.go), by a tree of parts that is made as PostgreSQL makes it.
+// into "ab" and "" there, and into "a" and "b" here. Where the two may differ, the match is divided again
+// (divide.go), by a tree of parts that is made as PostgreSQL makes it.
 
 // traits are what counts about a part when an expression is divided.
 type traits uint8
@@ -44,13 +44,13 @@ func (f traits) with(g traits) traits {
 	return out | g&preference
 }
 
-// regexAtom is an atom or a constraint with its quantifier. Places are in the translated expression.
-type regexAtom struct {
-	from, to, end int        // to is where the quantifier begins
-	group         *regexPart // what is in parentheses
-	number        int        // of the capturing group
-	min, max      int        // max < 0: any number
-	prefer        traits     // of the quantifier
+// atom is an atom or a constraint with its quantifier. Places are in the translated expression.
+type atom struct {
+	from, to, end int    // to is where the quantifier begins
+	group         *part  // what is in parentheses
+	number        int    // of the capturing group
+	min, max      int    // max < 0: any number
+	prefer        traits // of the quantifier
 }
 
 // partKind says how a part is divided.
@@ -63,41 +63,41 @@ const (
 	repetition // of one part, from no time to max times
 )
 
-// regexPart is a node of the tree.
-type regexPart struct {
+// part is a node of the tree.
+type part struct {
 	kind   partKind
 	traits traits
 	groups []int // that capture all of it
-	parts  []*regexPart
+	parts  []*part
 	max    int
 	src    string // Go's syntax
 	prog   *syntax.Prog
 }
 
-// regexLevel is an expression in parentheses, or the whole, as far as it was read.
-type regexLevel struct {
+// level is an expression in parentheses, or the whole, as far as it was read.
+type level struct {
 	from     int
 	number   int // of the capturing group
-	branches []*regexPart
-	atoms    []regexAtom
+	branches []*part
+	atoms    []atom
 }
 
 // endBranch makes a part of the atoms since the last |.
-func (t *regexTranslator) endBranch() {
+func (t *translator) endBranch() {
 	l := &t.open[len(t.open)-1]
 	l.branches = append(l.branches, t.branch(l.atoms))
 	l.atoms = nil
 }
 
 // endLevel makes a part of the last level.
-func (t *regexTranslator) endLevel() *regexPart {
+func (t *translator) endLevel() *part {
 	t.endBranch()
 	l := t.open[len(t.open)-1]
 	t.open = t.open[:len(t.open)-1]
 	if len(l.branches) == 1 {
 		return l.branches[0]
 	}
-	p := &regexPart{kind: choice, traits: longer, parts: l.branches}
+	p := &part{kind: choice, traits: longer, parts: l.branches}
 	for _, b := range l.branches {
 		p.traits |= (p.traits | b.traits).up()
 	}
@@ -109,13 +109,13 @@ func (t *regexTranslator) endLevel() *regexPart {
 
 // branch divides a sequence: what comes before the first atom that needs a part of its own, that atom,
 // and the rest.
-func (t *regexTranslator) branch(atoms []regexAtom) *regexPart {
+func (t *translator) branch(atoms []atom) *part {
 	if len(atoms) == 0 {
-		return &regexPart{}
+		return &part{}
 	}
 	src := t.out.String()
 	end := atoms[len(atoms)-1].end
-	head := &regexPart{}
+	head := &part{}
 	i := 0
 	for ; i < len(atoms); i++ {
 		a := &atoms[i]
@@ -136,9 +136,9 @@ func (t *regexTranslator) branch(atoms []regexAtom) *regexPart {
 	tail := t.quantified(&atoms[i])
 	if i+1 < len(atoms) {
 		f, rest := atoms[i].prefer.with(atoms[i].traits()), t.branch(atoms[i+1:])
-		both := &regexPart{kind: sequence, traits: f | f.with(rest.traits), parts: []*regexPart{tail, rest}}
+		both := &part{kind: sequence, traits: f | f.with(rest.traits), parts: []*part{tail, rest}}
 		if i > 0 && tail.kind == undivided && rest.kind == undivided && (tail.traits|rest.traits).up()&(mixed|grouped) == 0 {
-			both = &regexPart{traits: tail.traits.with(rest.traits)}
+			both = &part{traits: tail.traits.with(rest.traits)}
 		}
 		both.src = src[atoms[i].from:end]
 		tail = both
@@ -146,10 +146,10 @@ func (t *regexTranslator) branch(atoms []regexAtom) *regexPart {
 	if i == 0 {
 		return tail
 	}
-	return &regexPart{kind: sequence, traits: head.traits | head.traits.with(tail.traits), parts: []*regexPart{head, tail}, src: src[atoms[0].from:end]}
+	return &part{kind: sequence, traits: head.traits | head.traits.with(tail.traits), parts: []*part{head, tail}, src: src[atoms[0].from:end]}
 }
 
-func (a *regexAtom) traits() traits {
+func (a *atom) traits() traits {
 	switch {
 	case a.group == nil:
 		return 0
@@ -160,9 +160,9 @@ func (a *regexAtom) traits() traits {
 }
 
 // quantified returns the part of an atom.
-func (t *regexTranslator) quantified(a *regexAtom) *regexPart {
+func (t *translator) quantified(a *atom) *part {
 	src := t.out.String()
-	x := &regexPart{}
+	x := &part{}
 	if a.group != nil {
 		*x = *a.group
 	}
@@ -177,38 +177,38 @@ func (t *regexTranslator) quantified(a *regexAtom) *regexPart {
 	f := a.prefer.with(x.traits)
 	switch all := src[a.from:a.end]; {
 	case x.traits&grouped == 0:
-		return &regexPart{traits: f, src: all}
+		return &part{traits: f, src: all}
 	case a.min > 0:
-		before := &regexPart{traits: f & preference, src: fmt.Sprintf("(?:%s){%d,", x.src, a.min-1)}
+		before := &part{traits: f & preference, src: fmt.Sprintf("(?:%s){%d,", x.src, a.min-1)}
 		if a.max > 0 {
 			before.src += fmt.Sprint(a.max - 1)
 		}
 		before.src += "}"
-		return &regexPart{kind: sequence, traits: f, parts: []*regexPart{before, x}, src: all}
+		return &part{kind: sequence, traits: f, parts: []*part{before, x}, src: all}
 	default:
-		return &regexPart{kind: repetition, traits: f, parts: []*regexPart{x}, max: a.max, src: all}
+		return &part{kind: repetition, traits: f, parts: []*part{x}, max: a.max, src: all}
 	}
 }
 
 // compile makes the programs that dividing the part needs, and adds to size what they take.
-func (p *regexPart) compile(ctx *EvalContext, prefix string, size *int64) error {
+func (p *part) compile(meter Meter, prefix string, size *int64) error {
 	if p.traits&grouped == 0 {
 		p.parts = nil // nobody divides it
 		return nil
 	}
 	for _, q := range p.parts {
-		if ctx.Stop() {
-			return ctx.Refusal()
+		if meter.Stop() {
+			return meter.Refusal()
 		}
-		if err := q.program(ctx, prefix); err != nil {
+		if err := q.program(meter, prefix); err != nil {
 			return err
 		}
 		n := partBytes + int64(len(q.src)) + programBytes(q.prog)
-		if err := ctx.Grow(n); err != nil {
+		if err := grow(meter, n); err != nil {
 			return err
 		}
 		*size += n
-		if err := q.compile(ctx, prefix, size); err != nil {
+		if err := q.compile(meter, prefix, size); err != nil {
 			return err
 		}
 	}
@@ -219,16 +219,16 @@ func (p *regexPart) compile(ctx *EvalContext, prefix string, size *int64) error 
 const partBytes = 128
 
 // program makes the program of one part. What is charged meanwhile is for the tree, which is garbage afterwards.
-func (p *regexPart) program(ctx *EvalContext, prefix string) error {
-	defer ctx.Release(ctx.Held())
-	if err := ctx.Grow(patternBytes * int64(len(p.src))); err != nil {
+func (p *part) program(meter Meter, prefix string) error {
+	defer meter.Release(meter.Held())
+	if err := grow(meter, patternBytes*int64(len(p.src))); err != nil {
 		return err
 	}
 	tree, err := syntax.Parse(prefix+"(?:"+p.src+")", syntax.Perl)
 	if err != nil {
 		return err
 	}
-	if err := ctx.Grow(stepBytes * regexSteps(tree)); err != nil {
+	if err := grow(meter, stepBytes*regexSteps(tree)); err != nil {
 		return err
 	}
 	p.prog, err = syntax.Compile(tree.Simplify())

@@ -1,17 +1,20 @@
-package builtins
+package pgregex
 
 import (
 	"errors"
 	"regexp"
 	"regexp/syntax"
 
+	"github.com/jackc/pgerrcode"
+
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/sizedlru"
 )
 
-type regexKey struct {
+type cacheKey struct {
 	pattern string
-	opts    regexOptions
-	groups  bool // by compileGroups
+	opts    Options
+	groups  bool // by CompileGroups
 }
 
 const (
@@ -22,73 +25,74 @@ const (
 	// stepBytes is what a step of a compiled expression takes. A few bytes such as ([a-z]{250}){4} have a thousand.
 	stepBytes = 200
 	// The node keeps the expressions used last, up to so many, and so many bytes of them.
-	regexCacheSize, regexCacheBytes = 512, 32 << 20
+	cacheSize, cacheBytes = 512, 32 << 20
 )
 
-var regexCache = sizedlru.New[regexKey, *compiledRegex](regexCacheSize, regexCacheBytes)
+var cache = sizedlru.New[cacheKey, *Regexp](cacheSize, cacheBytes)
 
-// compileRegex is for callers that look at whole matches. The groups that it finds may differ from PostgreSQL's.
-func compileRegex(ctx *EvalContext, pattern string, o regexOptions) (*compiledRegex, error) {
-	key := regexKey{pattern, o, false}
-	if re, ok := regexCache.Get(key); ok {
+// Compile compiles a pattern for callers that look at whole matches. The groups that the result
+// finds may differ from PostgreSQL's.
+func Compile(meter Meter, pattern string, o Options) (*Regexp, error) {
+	key := cacheKey{pattern, o, false}
+	if re, ok := cache.Get(key); ok {
 		return re, nil
 	}
 	if len(pattern) > maxPattern {
 		return nil, errRegex("regular expression is too complex")
 	}
-	if err := ctx.Grow(patternBytes * int64(len(pattern))); err != nil {
+	if err := grow(meter, patternBytes*int64(len(pattern))); err != nil {
 		return nil, err
 	}
-	t := &regexTranslator{in: pattern, opts: o}
+	t := &translator{in: pattern, opts: o}
 	src, err := t.translate()
 	if err != nil {
 		return nil, err
 	}
-	c, err := newRegex(ctx, src, !t.shortest)
+	c, err := newRegex(meter, src, !t.shortest)
 	if err != nil {
 		return nil, regexError(err)
 	}
 	c.shortest = t.nested && t.shortest
-	c.divided = c.NumSubexp() > 0 && (t.nested || t.mixed())
-	regexCache.Add(key, c, c.size)
+	c.divided = c.std.NumSubexp() > 0 && (t.nested || t.mixed())
+	cache.Add(key, c, c.size)
 	return c, nil
 }
 
-// compileGroups is compileRegex for callers that read groups. The parts that find them can take a hundred times
+// CompileGroups is Compile for callers that read groups. The parts that find them can take a hundred times
 // what the expression takes.
-func compileGroups(ctx *EvalContext, pattern string, o regexOptions) (*compiledRegex, error) {
-	c, err := compileRegex(ctx, pattern, o)
+func CompileGroups(meter Meter, pattern string, o Options) (*Regexp, error) {
+	c, err := Compile(meter, pattern, o)
 	if err != nil || !c.divided {
 		return c, err
 	}
-	key := regexKey{pattern, o, true}
-	if re, ok := regexCache.Get(key); ok {
+	key := cacheKey{pattern, o, true}
+	if re, ok := cache.Get(key); ok {
 		return re, nil
 	}
-	if err := ctx.Grow(patternBytes * int64(len(pattern))); err != nil {
+	if err := grow(meter, patternBytes*int64(len(pattern))); err != nil {
 		return nil, err
 	}
-	t := &regexTranslator{in: pattern, opts: o}
+	t := &translator{in: pattern, opts: o}
 	if _, err := t.translate(); err != nil {
 		return nil, err
 	}
-	re := &compiledRegex{Regexp: c.Regexp, prog: c.prog, literal: c.literal, longest: c.longest, empty: c.empty, size: c.size,
+	re := &Regexp{std: c.std, prog: c.prog, literal: c.literal, longest: c.longest, empty: c.empty, size: c.size,
 		shortest: c.shortest, divided: true, tree: t.tree}
-	if err := t.tree.compile(ctx, t.prefix, &re.size); err != nil {
+	if err := t.tree.compile(meter, t.prefix, &re.size); err != nil {
 		return nil, regexError(err)
 	}
-	regexCache.Add(key, re, re.size)
+	cache.Add(key, re, re.size)
 	return re, nil
 }
 
 // newRegex compiles Go's syntax. Package regexp keeps its program to itself, so that it is
-// made once more for regexVM.
-func newRegex(ctx *EvalContext, src string, longest bool) (*compiledRegex, error) {
+// made once more for machine.
+func newRegex(meter Meter, src string, longest bool) (*Regexp, error) {
 	tree, err := syntax.Parse(src, syntax.Perl)
 	if err != nil {
 		return nil, err
 	}
-	if err := ctx.Grow(stepBytes * regexSteps(tree)); err != nil {
+	if err := grow(meter, stepBytes*regexSteps(tree)); err != nil {
 		return nil, err
 	}
 	re, err := regexp.Compile(src)
@@ -103,8 +107,8 @@ func newRegex(ctx *EvalContext, src string, longest bool) (*compiledRegex, error
 		return nil, err
 	}
 	literal, _ := re.LiteralPrefix()
-	size := 4 * (programBytes(prog) + int64(len(src))) // Regexp has its own, and perhaps another for one pass
-	return &compiledRegex{Regexp: re, prog: prog, literal: literal, longest: longest, empty: matchesEmpty(prog), size: size}, nil
+	size := 4 * (programBytes(prog) + int64(len(src))) // std has its own, and perhaps another for one pass
+	return &Regexp{std: re, prog: prog, literal: literal, longest: longest, empty: matchesEmpty(prog), size: size}, nil
 }
 
 // matchesEmpty reports whether a program may end without taking a character, if its constraints hold.
@@ -186,4 +190,12 @@ func regexError(err error) error {
 		return errRegex("regular expression is too complex")
 	}
 	return errRegex(se.Code.String())
+}
+
+func errRegex(msg string) error {
+	return pgerror.New(pgerrcode.InvalidRegularExpression, "invalid regular expression: %s", msg)
+}
+
+func errRegexUnsupported(what string) error {
+	return pgerror.New(pgerrcode.FeatureNotSupported, "regular expressions with %s are not supported", what)
 }

@@ -1,4 +1,4 @@
-package builtins
+package pgregex
 
 import (
 	"fmt"
@@ -7,17 +7,17 @@ import (
 	"unicode/utf8"
 )
 
-// regexTranslator writes an ARE as Go's syntax.
-type regexTranslator struct {
+// translator writes an ARE as Go's syntax.
+type translator struct {
 	in       string
 	pos      int
-	opts     regexOptions
+	opts     Options
 	out      strings.Builder
 	prefix   string
 	marks    []quantifierMark
-	open     []regexLevel // the expression and the groups around the current place
+	open     []level // the expression and the groups around the current place
 	groups   int
-	tree     *regexPart
+	tree     *part
 	nested   bool // there are alternatives, or quantifiers of groups
 	shortest bool // the expression as a whole takes the shortest match
 	wordEnd  bool // the last atom can only end with a word character
@@ -30,7 +30,7 @@ type quantifierMark struct {
 }
 
 // mixed reports whether there are quantifiers of both kinds, or of the other kind than the whole.
-func (t *regexTranslator) mixed() bool {
+func (t *translator) mixed() bool {
 	for _, m := range t.marks {
 		if m.lazy != t.shortest {
 			return true
@@ -40,7 +40,7 @@ func (t *regexTranslator) mixed() bool {
 }
 
 // alike returns the output with all quantifiers of the kind of the whole.
-func (t *regexTranslator) alike() string {
+func (t *translator) alike() string {
 	src := t.out.String()
 	var b strings.Builder
 	last := 0
@@ -56,8 +56,8 @@ func (t *regexTranslator) alike() string {
 	return b.String() + src[last:]
 }
 
-func (t *regexTranslator) translate() (string, error) {
-	t.open = []regexLevel{{}}
+func (t *translator) translate() (string, error) {
+	t.open = []level{{}}
 	switch {
 	case strings.HasPrefix(t.in, "***="):
 		t.in, t.opts.literal = t.in[4:], true
@@ -79,7 +79,7 @@ func (t *regexTranslator) translate() (string, error) {
 		t.in = t.in[end+1:]
 	}
 	t.prefix = "(?"
-	if t.opts.fold {
+	if t.opts.Fold {
 		t.prefix += "i"
 	}
 	if t.opts.lineEnds {
@@ -108,7 +108,7 @@ func (t *regexTranslator) translate() (string, error) {
 }
 
 // next translates the next atom, quantifier or parenthesis.
-func (t *regexTranslator) next() error {
+func (t *translator) next() error {
 	from, c := t.out.Len(), t.in[t.pos]
 	switch c {
 	case '(':
@@ -148,14 +148,14 @@ func (t *regexTranslator) next() error {
 }
 
 // place adds the atom that begins at from to its branch.
-func (t *regexTranslator) place(from int, group *regexPart, number int) {
+func (t *translator) place(from int, group *part, number int) {
 	if to := t.out.Len(); to > from {
 		l := &t.open[len(t.open)-1]
-		l.atoms = append(l.atoms, regexAtom{from: from, to: to, end: to, group: group, number: number, min: 1, max: 1})
+		l.atoms = append(l.atoms, atom{from: from, to: to, end: to, group: group, number: number, min: 1, max: 1})
 	}
 }
 
-func (t *regexTranslator) endGroup() {
+func (t *translator) endGroup() {
 	if len(t.open) > 1 { // more ) than ( is an error that the compiler finds
 		l := t.open[len(t.open)-1]
 		t.place(l.from, t.endLevel(), l.number)
@@ -163,7 +163,7 @@ func (t *regexTranslator) endGroup() {
 }
 
 // atom translates an atom or constraint; word says that it can only end with a word character.
-func (t *regexTranslator) atom(c byte) (word bool, err error) {
+func (t *translator) atom(c byte) (word bool, err error) {
 	switch c {
 	case '\\':
 		return t.escape(false)
@@ -204,11 +204,11 @@ func isWordByte(c byte) bool {
 	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
 }
 
-func (t *regexTranslator) group() error {
+func (t *translator) group() error {
 	rest := t.in[t.pos:]
 	switch {
 	case strings.HasPrefix(rest, "(?:"):
-		t.open = append(t.open, regexLevel{from: t.out.Len()})
+		t.open = append(t.open, level{from: t.out.Len()})
 		t.out.WriteString("(?:")
 		t.pos += 3
 	case strings.HasPrefix(rest, "(?#"):
@@ -223,7 +223,7 @@ func (t *regexTranslator) group() error {
 		return errRegex("quantifier operand invalid")
 	default:
 		t.groups++
-		t.open = append(t.open, regexLevel{from: t.out.Len(), number: t.groups})
+		t.open = append(t.open, level{from: t.out.Len(), number: t.groups})
 		t.out.WriteByte('(')
 		t.pos++
 	}
@@ -232,7 +232,7 @@ func (t *regexTranslator) group() error {
 
 // quantifier writes a quantifier, for least to most times (below 0: any number). An exact count ({m})
 // has no preference of its own.
-func (t *regexTranslator) quantifier(q string, least, most int, exact bool) error {
+func (t *translator) quantifier(q string, least, most int, exact bool) error {
 	t.out.WriteString(q)
 	mark := quantifierMark{end: t.out.Len()}
 	if t.pos < len(t.in) && t.in[t.pos] == '?' {
@@ -261,7 +261,7 @@ func (t *regexTranslator) quantifier(q string, least, most int, exact bool) erro
 	return nil
 }
 
-func (t *regexTranslator) bounds() error {
+func (t *translator) bounds() error {
 	end := strings.IndexByte(t.in[t.pos:], '}')
 	if end < 0 {
 		return errRegex("braces {} not balanced")
@@ -286,7 +286,7 @@ func (t *regexTranslator) bounds() error {
 }
 
 // escape translates what follows a backslash; word says that it matches word characters only.
-func (t *regexTranslator) escape(inBracket bool) (word bool, err error) {
+func (t *translator) escape(inBracket bool) (word bool, err error) {
 	if t.pos+1 >= len(t.in) {
 		return false, errRegex("invalid escape \\ sequence")
 	}
@@ -352,8 +352,8 @@ func (t *regexTranslator) escape(inBracket bool) (word bool, err error) {
 	return false, nil
 }
 
-// constraint translates \A, \m and their like; anything but a letter stands for itself.
-func (t *regexTranslator) constraint(c byte, inBracket bool) error {
+// constraint translates \A, \m and their like; anything but a letter means itself.
+func (t *translator) constraint(c byte, inBracket bool) error {
 	if c < 0x80 && !isAlnum(c) {
 		t.out.WriteString(quoteRune(rune(c)))
 		return nil
@@ -396,7 +396,7 @@ func (t *regexTranslator) constraint(c byte, inBracket bool) error {
 
 func isAlnum(c byte) bool { return c != '_' && isWordByte(c) }
 
-func (t *regexTranslator) hexEscape(kind byte) error {
+func (t *translator) hexEscape(kind byte) error {
 	want := map[byte]int{'u': 4, 'U': 8, 'x': 255}[kind]
 	r, i := rune(0), 0
 	for ; i < want && t.pos < len(t.in); i++ {
@@ -420,7 +420,7 @@ func (t *regexTranslator) hexEscape(kind byte) error {
 func quoteRune(r rune) string { return fmt.Sprintf(`\x{%X}`, r) }
 
 // bracket translates a bracket expression.
-func (t *regexTranslator) bracket() error {
+func (t *translator) bracket() error {
 	rest := t.in[t.pos:]
 	if strings.HasPrefix(rest, "[[:<:]]") || strings.HasPrefix(rest, "[[:>:]]") {
 		return errRegexUnsupported("[[:<:]] and [[:>:]]")
@@ -463,7 +463,7 @@ func (t *regexTranslator) bracket() error {
 }
 
 // class translates [:alpha:], [.x.] and [=x=] inside brackets.
-func (t *regexTranslator) class(kind byte) error {
+func (t *translator) class(kind byte) error {
 	end := strings.Index(t.in[t.pos+2:], string(kind)+"]")
 	if end < 0 {
 		return errRegex("brackets [] not balanced")

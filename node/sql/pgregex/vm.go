@@ -1,4 +1,4 @@
-package builtins
+package pgregex
 
 import (
 	"regexp/syntax"
@@ -6,13 +6,13 @@ import (
 	"unicode/utf8"
 )
 
-// regexVM matches long strings. Package regexp can't be interrupted, and only finds all
+// machine matches long strings. Package regexp can't be interrupted, and only finds all
 // matches at once; this machine asks every few thousand steps whether the statement was
 // canceled, and can begin anywhere in the string. It simulates the expression's NFA, all
 // threads side by side (Pike's algorithm), and takes the same match as package regexp does.
-type regexVM struct {
-	re      *compiledRegex
-	ctx     *EvalContext
+type machine struct {
+	re      *Regexp
+	meter   Meter
 	s       string
 	matched bool
 	caps    []int // of the match so far
@@ -41,20 +41,20 @@ type thread struct {
 // vmCheck is after how many thread steps the machine looks whether it is to stop.
 const vmCheck = 1 << 16
 
-func newRegexVM(ctx *EvalContext, re *compiledRegex, s string, ncap int) *regexVM {
+func newMachine(meter Meter, re *Regexp, s string, ncap int) *machine {
 	n := len(re.prog.Inst)
-	m := &regexVM{re: re, ctx: ctx, s: s, caps: make([]int, ncap)}
+	m := &machine{re: re, meter: meter, s: s, caps: make([]int, ncap)}
 	m.cur = threads{make([]uint32, n), make([]threadAt, 0, n)}
 	m.next = threads{make([]uint32, n), make([]threadAt, 0, n)}
 	return m
 }
 
 // vmBytes is what a machine takes: its thread lists, and captures for each thread.
-func vmBytes(re *compiledRegex, ncap int) int64 {
+func vmBytes(re *Regexp, ncap int) int64 {
 	return int64(len(re.prog.Inst)) * int64(2*(4+16)+40+8*ncap)
 }
 
-func (m *regexVM) rune(pos int) (rune, int) {
+func (m *machine) rune(pos int) (rune, int) {
 	if pos >= len(m.s) {
 		return -1, 0
 	}
@@ -65,7 +65,7 @@ func (m *regexVM) rune(pos int) (rune, int) {
 }
 
 // find looks for the first match from pos on; its places are in caps.
-func (m *regexVM) find(pos int) bool {
+func (m *machine) find(pos int) bool {
 	m.matched = false
 	for i := range m.caps {
 		m.caps[i] = -1
@@ -105,7 +105,7 @@ func (m *regexVM) find(pos int) bool {
 			after, _ = m.rune(pos + width)
 		}
 		if m.steps += len(m.cur.dense) + 1; m.steps >= vmCheck {
-			if m.steps = 0; m.ctx.Stop() {
+			if m.steps = 0; m.meter.Stop() {
 				return false
 			}
 		}
@@ -123,7 +123,7 @@ func (m *regexVM) find(pos int) bool {
 }
 
 // drop ends the threads from the i-th on.
-func (m *regexVM) drop(q *threads, i int) {
+func (m *machine) drop(q *threads, i int) {
 	for _, d := range q.dense[i:] {
 		if d.t != nil {
 			m.free = append(m.free, d.t)
@@ -133,7 +133,7 @@ func (m *regexVM) drop(q *threads, i int) {
 }
 
 // step moves all threads over the character c at pos.
-func (m *regexVM) step(pos, nextPos int, c rune, cond syntax.EmptyOp) {
+func (m *machine) step(pos, nextPos int, c rune, cond syntax.EmptyOp) {
 	longest := m.re.longest
 	for j := 0; j < len(m.cur.dense); j++ {
 		t := m.cur.dense[j].t
@@ -178,7 +178,7 @@ func (m *regexVM) step(pos, nextPos int, c rune, cond syntax.EmptyOp) {
 
 // add follows the instructions that take no character from pc on, and adds a thread for each
 // that does. It may use t for the first of them; it returns t if it did not.
-func (m *regexVM) add(q *threads, pc uint32, pos int, caps []int, cond syntax.EmptyOp, t *thread) *thread {
+func (m *machine) add(q *threads, pc uint32, pos int, caps []int, cond syntax.EmptyOp, t *thread) *thread {
 	for pc != 0 {
 		if j := q.sparse[pc]; int(j) < len(q.dense) && q.dense[j].pc == pc {
 			return t
@@ -224,7 +224,7 @@ func (m *regexVM) add(q *threads, pc uint32, pos int, caps []int, cond syntax.Em
 	return t
 }
 
-func (m *regexVM) thread() *thread {
+func (m *machine) thread() *thread {
 	if n := len(m.free); n > 0 {
 		t := m.free[n-1]
 		m.free = m.free[:n-1]

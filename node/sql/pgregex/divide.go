@@ -1,4 +1,4 @@
-package builtins
+package pgregex
 
 import (
 	"regexp/syntax"
@@ -8,7 +8,7 @@ import (
 // divider finds the groups of a match by the tree of its expression's parts. It simulates the parts'
 // NFAs over the match, within the whole string, for constraints may look around it.
 type divider struct {
-	ctx   *EvalContext
+	meter Meter
 	s     string
 	caps  []int
 	steps int
@@ -109,7 +109,7 @@ func (d *divider) stop(n int) bool {
 		return false
 	}
 	d.steps = 0
-	return d.ctx.Stop()
+	return d.meter.Stop()
 }
 
 // end returns where a match of p ends that begins at from: the last such place up to to, or the first
@@ -171,7 +171,7 @@ func (d *divider) split(p, q *syntax.Prog, from, to int, first bool) int {
 }
 
 // divide finds the groups of a part that matches all of [from, to).
-func (d *divider) divide(p *regexPart, from, to int) {
+func (d *divider) divide(p *part, from, to int) {
 	for _, g := range p.groups {
 		d.caps[2*g], d.caps[2*g+1] = from, to
 	}
@@ -207,11 +207,11 @@ func (d *divider) divide(p *regexPart, from, to int) {
 
 // last returns where the last repetition begins. Each takes as much, or as little, as it can while
 // others match the rest.
-func (d *divider) last(p *regexPart, from, to int) int {
+func (d *divider) last(p *part, from, to int) int {
 	x := p.parts[0]
 	first := x.traits&shorter != 0
 	type place struct{ pos, n int }
-	defer d.ctx.Release(d.ctx.Held())
+	defer d.meter.Release(d.meter.Held())
 	dead := map[place]bool{} // the rest does not match from there, after n repetitions
 	ends := append(make([]int, 0, 32), from)
 	least, most := from+1, to
@@ -231,13 +231,13 @@ func (d *divider) last(p *regexPart, from, to int) int {
 			least, most = d.beyond(begin, end, to, first)
 		default: // another end for the one before
 			if dead[place{begin, d.counted(p, n)}] = true; len(dead)%64 == 0 {
-				d.ctx.Charge(64 * deadBytes)
+				d.meter.Charge(64 * deadBytes)
 			}
 			if ends = ends[:n]; n > 0 {
 				least, most = d.beyond(ends[n-1], begin, to, first)
 			}
 		}
-		if d.ctx.refusal != nil {
+		if d.meter.Refused() {
 			return -1
 		}
 	}
@@ -247,16 +247,16 @@ func (d *divider) last(p *regexPart, from, to int) int {
 // push appends to a list that can have a place for each character of the string, and charges it.
 func (d *divider) push(list []int, pos int) []int {
 	if n := cap(list); len(list) == n {
-		if !d.ctx.Charge(8 * 2 * int64(n)) {
+		if !d.meter.Charge(8 * 2 * int64(n)) {
 			return list
 		}
 		list = append(make([]int, 0, 2*n), list...)
-		d.ctx.Charge(-8 * int64(n)) // the old one
+		d.meter.Charge(-8 * int64(n)) // the old one
 	}
 	return append(list, pos)
 }
 
-func (d *divider) counted(p *regexPart, n int) int {
+func (d *divider) counted(p *part, n int) int {
 	if p.max < 0 {
 		return 0
 	}
