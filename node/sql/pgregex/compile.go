@@ -86,7 +86,7 @@ func CompileGroups(meter Meter, pattern string, o Options) (*Regexp, error) {
 }
 
 // newRegex compiles Go's syntax. Package regexp keeps its program to itself, so that it is
-// made once more for machine.
+// made once more for the machine.
 func newRegex(meter Meter, src string, longest bool) (*Regexp, error) {
 	tree, err := syntax.Parse(src, syntax.Perl)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 // Regexp is a compiled expression. It is safe for concurrent use.
 type Regexp struct {
 	std     *regexp.Regexp
-	prog    *syntax.Prog // what std runs, for machine
+	prog    *syntax.Prog // what std runs, for the machine
 	literal string       // what every match begins with
 	longest bool
 	empty   bool // may match nothing, at least at some places
@@ -52,7 +52,7 @@ func (re *Regexp) captures(meter Meter, s string, m []int) []int {
 // smallResult is the size below which the list of all matches is not charged.
 const smallResult = 32 << 10
 
-// Strings that are longer, or take more steps with their expression, are matched by machine.
+// Strings that are longer, or take more steps with their expression, are matched by the machine.
 const (
 	longString = 1 << 18
 	longMatch  = 1 << 23
@@ -110,7 +110,7 @@ func (re *Regexp) All(meter Meter, s string, from int, f func(m []int) bool) {
 	re.allLong(meter, s, from, f)
 }
 
-// allLong is All on machine.
+// allLong is All on the machine.
 func (re *Regexp) allLong(meter Meter, s string, from int, f func(m []int) bool) {
 	m := re.vm(meter, s, 2*(re.std.NumSubexp()+1))
 	if m == nil {
