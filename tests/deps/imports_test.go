@@ -31,6 +31,8 @@ var rules = []rule{
 		module + "node/rpc", module + "node/raftnet", module + "node/liveness", module + "node/pgwire"}, why: "sql sees data only through txn"},
 	{pkgs: "node/sql/pgregex", forbid: []string{module + "node"}, allow: []string{module + "node/sql/pgregex", module + "node/sql/pgerror", module + "node/sql/sizedlru"}, deep: true,
 		why: "regular expressions know strings and a Meter, not SQL values"},
+	{pkgs: "node/sql/pgnumeric", forbid: []string{module + "node"}, allow: []string{module + "node/sql/pgnumeric", module + "node/sql/pgerror"}, deep: true,
+		why: "types is built on pgnumeric"},
 	{pkgs: "node/txn", forbid: []string{module + "node/store", module + "node/replica", module + "node/sql", module + "node/storage"},
 		why: "a transaction speaks to ranges through kv.Sender"},
 	{pkgs: "node/kv", forbid: []string{module + "node/store", module + "node/replica", module + "node/txn", module + "node/sql", module + "node/storage"},

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -161,7 +162,7 @@ func (a *sumAcc) Add(_ *EvalContext, args []types.Datum) error {
 		a.addInPlace(v)
 		return nil
 	}
-	a.sum = NumericAdd(a.sum, v)
+	a.sum = pgnumeric.Add(a.sum, v)
 	a.fixed = a.sum != v
 	return nil
 }
@@ -187,7 +188,7 @@ func (a *sumAcc) flush() {
 	if a.sum == nil {
 		a.sum = new(apd.Decimal)
 	}
-	a.sum = NumericAdd(a.sum, apd.New(a.word, 0))
+	a.sum = pgnumeric.Add(a.sum, apd.New(a.word, 0))
 	a.word = 0
 }
 
@@ -202,7 +203,7 @@ func (a *sumAcc) Result(*EvalContext) (types.Datum, error) {
 	if !a.avg {
 		return numResult(a.sum)
 	}
-	d, err := NumericDiv(a.sum, apd.New(a.n, 0))
+	d, err := pgnumeric.Div(a.sum, apd.New(a.n, 0))
 	if err != nil {
 		return types.Null, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -292,7 +293,7 @@ func timestampPart(unit string, t int64, _ int, name string) (*apd.Decimal, erro
 	if !types.TimestampFinite(t) {
 		switch field {
 		case "year", "decade", "century", "millennium", "julian", "isoyear", "epoch":
-			return numInf(t == types.TimestampNegInfinity), nil
+			return pgnumeric.Inf(t == types.TimestampNegInfinity), nil
 		}
 		return nil, nil
 	}
@@ -313,11 +314,11 @@ func timestampPart(unit string, t int64, _ int, name string) (*apd.Decimal, erro
 	case "julian":
 		days := floorDiv(t, usPerDay)
 		us := floorMod(t, usPerDay)
-		frac, err := NumericDiv(apd.New(us, 0), apd.New(usPerDay, 0))
+		frac, err := pgnumeric.Div(apd.New(us, 0), apd.New(usPerDay, 0))
 		if err != nil {
 			return nil, err
 		}
-		return NumericAdd(apd.New(days+2451545, 0), frac), nil
+		return pgnumeric.Add(apd.New(days+2451545, 0), frac), nil
 	}
 	return civilPart(field, unit, floorDiv(t, usPerDay), c, name)
 }
@@ -448,8 +449,8 @@ func intervalPart(unit string, v types.Interval) (*apd.Decimal, error) {
 	case "epoch":
 		// Years of 365.25 days, months of 30.
 		secs := (m/12)*31557600 + (m%12)*30*86400 + int64(v.Days)*86400
-		d := NumericAdd(NumericMul(apd.New(secs, 0), apd.New(1, 0)), micros(v.Micros))
-		return types.RoundNumeric(d, 6), nil
+		d := pgnumeric.Add(pgnumeric.Mul(apd.New(secs, 0), apd.New(1, 0)), micros(v.Micros))
+		return pgnumeric.Round(d, 6), nil
 	}
 	return nil, errUnit("interval", unit, known)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -95,8 +96,8 @@ func floatFuncs(r *registry) {
 	}, "dsqrt")
 	r.fn(one(math.Cbrt), "dcbrt")
 	r.fn(floatExp, "dexp")
-	r.fn(floatLog(ln), "dlog1")
-	r.fn(floatLog(log10), "dlog10")
+	r.fn(floatLog(pgnumeric.FloatLn), "dlog1")
+	r.fn(floatLog(pgnumeric.FloatLog10), "dlog10")
 	r.fn(floatPow, "dpow")
 	trig(r)
 	r.fn(func(ctx *EvalContext, _ []types.Datum) (types.Datum, error) {
@@ -105,35 +106,6 @@ func floatFuncs(r *registry) {
 }
 
 const radiansPerDegree = math.Pi / 180
-
-// smallestNormal is the smallest number with all its digits.
-const smallestNormal = 0x1p-1022
-
-// ln is math.Log, which is wrong below smallestNormal on amd64.
-func ln(v float64) float64 {
-	if v > 0 && v < smallestNormal {
-		return math.Log(v*0x1p60) - 60*math.Ln2
-	}
-	return math.Log(v)
-}
-
-// log10 is exact for powers of ten, which math.Log10 is not. The part of the exponent is added in two pieces, of which the
-// first has so few digits that its product with any exponent is exact.
-func log10(v float64) float64 {
-	if v <= 0 || math.IsInf(v, 0) || math.IsNaN(v) {
-		return math.Log10(v)
-	}
-	const (
-		high = 0x1.34413509f6p-2 // 41 digits of log10(2)
-		low  = math.Ln2/math.Ln10 - high
-	)
-	m, exp := math.Frexp(v) // in [0.5, 1)
-	if exp > 0 {
-		m, exp = 2*m, exp-1
-	}
-	n := float64(exp)
-	return n*high + (n*low + math.Log(m)*(1/math.Ln10))
-}
 
 func floatExp(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 	v := a[0].Float()

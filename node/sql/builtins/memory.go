@@ -3,6 +3,7 @@ package builtins
 import (
 	"strings"
 
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -329,7 +330,7 @@ func TextBytes(d types.Datum) int64 {
 	case types.KindBytes:
 		return 2*int64(len(d.Bytes())) + 2
 	case types.KindNumeric:
-		return 2 * types.NumericTextLen(d.Numeric())
+		return 2 * pgnumeric.TextLen(d.Numeric())
 	case types.KindArray:
 		return partsBytes(d.Array().Values)
 	case types.KindRecord:

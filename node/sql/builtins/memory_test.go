@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -82,7 +83,7 @@ func TestFunctionsChargeTheirMemory(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	manyDigits := func(d types.Datum) bool {
-		return d.Kind() == types.KindNumeric && types.NumericTextLen(d.Numeric()) > 10_000
+		return d.Kind() == types.KindNumeric && pgnumeric.TextLen(d.Numeric()) > 10_000
 	}
 	check := func(p *Proc, what string, args []types.Datum, call func(ctx *EvalContext) error) {
 		b := &budget{limit: 64 << 20}

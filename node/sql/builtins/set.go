@@ -5,6 +5,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -140,7 +141,7 @@ func seriesNumeric(_ *EvalContext, a []types.Datum, emit func([]types.Datum) (bo
 	}
 	stop := a[1].Numeric()
 	var row [1]types.Datum
-	for v := a[0].Numeric(); ; v = NumericAdd(v, step) {
+	for v := a[0].Numeric(); ; v = pgnumeric.Add(v, step) {
 		if c := v.Cmp(stop); !step.Negative && c > 0 || step.Negative && c < 0 {
 			return nil
 		}

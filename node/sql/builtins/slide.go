@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -74,7 +75,7 @@ func (s *scales) add(v types.Datum) {
 	if v.Kind() == types.KindInt || v.Numeric().Form != apd.Finite {
 		return
 	}
-	switch k := scaleOf(v.Numeric()); {
+	switch k := pgnumeric.Scale(v.Numeric()); {
 	case k > s.most:
 		s.most, s.n = k, 1
 	case k == s.most:
@@ -88,7 +89,7 @@ func (s *scales) remove(v types.Datum) bool {
 		return true
 	case v.Numeric().Form != apd.Finite:
 		return false
-	case scaleOf(v.Numeric()) == s.most:
+	case pgnumeric.Scale(v.Numeric()) == s.most:
 		s.n--
 		return s.n > 0 || s.most == 0
 	}
@@ -115,14 +116,14 @@ func (a *slidingSum) Remove(_ *EvalContext, args []types.Datum) bool {
 	}
 	a.n--
 	if args[0].Kind() != types.KindInt {
-		a.sum = NumericAdd(a.sum, NumericNeg(args[0].Numeric()))
+		a.sum = pgnumeric.Add(a.sum, pgnumeric.Neg(args[0].Numeric()))
 		a.fixed = true
 		return true
 	}
 	word, ok := subInt(a.word, args[0].Int())
 	if !ok {
 		a.flush()
-		a.sum, word = NumericAdd(a.sum, NumericNeg(apd.New(args[0].Int(), 0))), 0
+		a.sum, word = pgnumeric.Add(a.sum, pgnumeric.Neg(apd.New(args[0].Int(), 0))), 0
 	}
 	a.word = word
 	return true
@@ -158,7 +159,7 @@ func (a *slidingVariance) Remove(_ *EvalContext, args []types.Datum) bool {
 	}
 	v := numericOf(args[0])
 	a.n--
-	a.sum, a.sq = NumericAdd(a.sum, NumericNeg(v)), NumericAdd(a.sq, NumericNeg(NumericMul(v, v)))
+	a.sum, a.sq = pgnumeric.Add(a.sum, pgnumeric.Neg(v)), pgnumeric.Add(a.sq, pgnumeric.Neg(pgnumeric.Mul(v, v)))
 	return true
 }
 

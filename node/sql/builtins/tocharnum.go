@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -284,10 +285,10 @@ func (d *numDesc) numericToChar(v *apd.Decimal) (types.Datum, error) {
 		return str(s)
 	}
 	if d.multiSet {
-		v = NumericMul(v, &apd.Decimal{Coeff: *pow10(int32(d.multi))})
+		v = pgnumeric.Mul(v, pgnumeric.Pow10(int32(d.multi)))
 		d.pre += d.multi
 	}
-	return str(d.numberToChar(types.Text(types.OIDNumeric, types.NewNumeric(types.RoundNumeric(v, int32(d.post))), nil)))
+	return str(d.numberToChar(types.Text(types.OIDNumeric, types.NewNumeric(pgnumeric.Round(v, int32(d.post))), nil)))
 }
 
 // floatToChar is to_char(float4, text) if bits is 32, and to_char(float8, text). It rounds the number
@@ -327,7 +328,7 @@ func (d *numDesc) floatToChar(f float64, bits int) (types.Datum, error) {
 }
 
 func notFiniteText(v *apd.Decimal) string {
-	if isInf(v) {
+	if v.Form == apd.Infinite {
 		return "Infinity"
 	}
 	return "NaN"
@@ -384,7 +385,7 @@ func sciText(v *apd.Decimal, digits int) string {
 	}
 	// Like PostgreSQL, take the exponent before rounding: 9.999 may print as 10.00e+00.
 	exp := int(v.NumDigits()) - 1 + int(v.Exponent)
-	c := types.RoundNumeric(&apd.Decimal{Coeff: v.Coeff, Exponent: -int32(v.NumDigits()) + 1}, int32(digits))
+	c := pgnumeric.Round(&apd.Decimal{Coeff: v.Coeff, Exponent: -int32(v.NumDigits()) + 1}, int32(digits))
 	m := c.Coeff.String()
 	m, frac := m[:len(m)-digits], m[len(m)-digits:]
 	s := m

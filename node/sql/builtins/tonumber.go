@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -44,7 +45,7 @@ func toNumber(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 	if n := len(r.digits); n > 0 && r.digits[n-1] == '.' {
 		r.digits = r.digits[:n-1]
 	}
-	v, err := types.ParseNumeric(string(r.sign) + string(r.digits))
+	v, err := pgnumeric.Parse(string(r.sign) + string(r.digits))
 	if err != nil {
 		return types.Null, err
 	}
@@ -58,11 +59,11 @@ func toNumber(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 			WithDetail("A field with precision %d, scale %d must round to an absolute value less than %s.", whole+r.post, r.post, limit)
 	}
 	if d.multiSet {
-		unit, err := numericPower(apd.New(10, 0), apd.New(-int64(d.multi), 0))
+		unit, err := pgnumeric.Power(apd.New(10, 0), apd.New(-int64(d.multi), 0))
 		if err != nil {
 			return types.Null, err
 		}
-		v = NumericMul(v, unit)
+		v = pgnumeric.Mul(v, unit)
 	}
 	return types.NewNumeric(v), nil
 }

@@ -5,6 +5,7 @@ import (
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -35,10 +36,10 @@ type varNumericAcc struct {
 func (a *varNumericAcc) Add(_ *EvalContext, args []types.Datum) error {
 	v := numericOf(args[0])
 	if a.n++; a.n == 1 {
-		a.sum, a.sq = v, NumericMul(v, v)
+		a.sum, a.sq = v, pgnumeric.Mul(v, v)
 		return nil
 	}
-	a.sum, a.sq = NumericAdd(a.sum, v), NumericAdd(a.sq, NumericMul(v, v))
+	a.sum, a.sq = pgnumeric.Add(a.sum, v), pgnumeric.Add(a.sq, pgnumeric.Mul(v, v))
 	return nil
 }
 
@@ -55,42 +56,26 @@ func (a *varNumericAcc) Result(*EvalContext) (types.Datum, error) {
 		return types.Null, nil
 	}
 	if a.sum.Form != apd.Finite || a.sq.Form != apd.Finite {
-		return types.NewNumeric(numNaN()), nil
+		return types.NewNumeric(pgnumeric.NaN()), nil
 	}
 	n := apd.New(a.n, 0)
-	num := NumericAdd(NumericMul(n, a.sq), NumericNeg(NumericMul(a.sum, a.sum)))
+	num := pgnumeric.Add(pgnumeric.Mul(n, a.sq), pgnumeric.Neg(pgnumeric.Mul(a.sum, a.sum)))
 	if num.Negative || num.Coeff.Sign() == 0 {
 		return types.NewNumeric(new(apd.Decimal)), nil
 	}
-	den := NumericMul(n, n)
+	den := pgnumeric.Mul(n, n)
 	if a.kind.sample {
-		den = NumericMul(n, apd.New(a.n-1, 0))
+		den = pgnumeric.Mul(n, apd.New(a.n-1, 0))
 	}
-	v, err := NumericDiv(num, den)
+	div := pgnumeric.Div
+	if a.kind.root {
+		div = pgnumeric.SqrtOfQuotient
+	}
+	v, err := div(num, den)
 	if err != nil {
 		return types.Null, err
 	}
-	if a.kind.root {
-		scale := divScale(num, den)
-		w := v
-		if v, err = sqrtTo(w, scale); err != nil {
-			return types.Null, err
-		}
-	}
 	return numResult(v)
-}
-
-func sqrtTo(x *apd.Decimal, scale int32) (*apd.Decimal, error) {
-	shift := 2*(scale+1) - scaleOf(x)
-	n := new(apd.BigInt).Set(&x.Coeff)
-	if shift >= 0 {
-		n.Mul(n, pow10(shift))
-	} else {
-		n.Quo(n, pow10(-shift))
-	}
-	d := &apd.Decimal{Exponent: -(scale + 1)}
-	d.Coeff.Sqrt(n)
-	return types.RoundNumeric(d, scale), nil
 }
 
 // varFloatAcc is Youngs and Cramer's algorithm, as float8_accum.

@@ -20,6 +20,7 @@ import (
 	"github.com/cockroachdb/apd/v3"
 
 	"github.com/atolldb/atoll/node/encoding"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -298,7 +299,7 @@ func restoreScale(n *apd.Decimal, typmod int32) (types.Datum, error) {
 	if _, s, ok := types.NumericTypmod(typmod); ok {
 		scale = max(scale, s)
 	}
-	return types.NewNumeric(types.RoundNumeric(n, scale)), nil
+	return types.NewNumeric(pgnumeric.Round(n, scale)), nil
 }
 
 func padBPChar(v []byte, typmod int32) (types.Datum, bool) {

@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 )
 
 // AppendBinary prints a value that is not NULL as the type's send function does.
@@ -60,7 +61,7 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		u := d.UUID()
 		return append(dst, u[:]...), nil
 	case KindNumeric:
-		return appendNumericBinary(dst, d.Numeric()), nil
+		return pgnumeric.AppendBinary(dst, d.Numeric()), nil
 	case KindInterval:
 		v := d.Interval()
 		dst = be.AppendUint64(dst, uint64(v.Micros))
@@ -174,7 +175,7 @@ func ParseBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 			return Null, pgerror.New(pgerrcode.InvalidBinaryRepresentation, "unsupported jsonb version number %d", b[0])
 		}
 	case OIDNumeric:
-		v, err := parseNumericBinary(b)
+		v, err := pgnumeric.ParseBinary(b)
 		if err == nil {
 			v, err = ApplyNumericTypmod(v, typmod)
 		}

@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"math"
 	"strings"
+
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 )
 
 // Compare orders two values of the same type by its default btree order, NULL last (NULLs
@@ -37,7 +39,7 @@ func Compare(a, b Datum) int {
 		x, y := (*[16]byte)(a.ptr), (*[16]byte)(b.ptr)
 		return bytes.Compare(x[:], y[:])
 	case KindNumeric:
-		return CompareNumeric(a.Numeric(), b.Numeric())
+		return pgnumeric.Compare(a.Numeric(), b.Numeric())
 	case KindInterval:
 		return CompareInterval(a.Interval(), b.Interval())
 	case KindJSON:

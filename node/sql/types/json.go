@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 )
 
 // JSONKind is the type of a JSON value. The order of jsonb's comparison is in CompareJSON.
@@ -252,7 +253,7 @@ func (p *jsonParser) number() (*JSON, error) {
 	if p.check {
 		return &JSON{Kind: JSONNumber}, nil
 	}
-	d, err := ParseNumeric(tok)
+	d, err := pgnumeric.Parse(tok)
 	if err != nil {
 		return nil, err
 	}
@@ -443,7 +444,7 @@ func (v *JSON) append(dst []byte, p *pace) []byte {
 	case JSONString:
 		return AppendJSONString(dst, v.Str)
 	case JSONNumber:
-		return AppendNumeric(dst, v.Num)
+		return pgnumeric.Append(dst, v.Num)
 	case JSONBool:
 		if v.Bool {
 			return append(dst, "true"...)

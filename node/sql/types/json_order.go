@@ -1,6 +1,10 @@
 package types
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
+)
 
 // CompareJSON is jsonb's order: object > array > boolean > number > string > null, an empty
 // array below everything at the top level; then the number of members, then key by key.
@@ -31,7 +35,7 @@ func compareJSONSame(a, b *JSON) int {
 	case JSONString:
 		return strings.Compare(a.Str, b.Str)
 	case JSONNumber:
-		return CompareNumeric(a.Num, b.Num)
+		return pgnumeric.Compare(a.Num, b.Num)
 	case JSONBool:
 		return sign(b2i(a.Bool) - b2i(b.Bool))
 	case JSONArray:

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgnumeric"
 )
 
 // AppendText prints a value that is not NULL as the type's output function does.
@@ -51,7 +52,7 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 	case KindUUID:
 		return AppendUUID(dst, d.UUID())
 	case KindNumeric:
-		return AppendNumeric(dst, d.Numeric())
+		return pgnumeric.Append(dst, d.Numeric())
 	case KindInterval:
 		return AppendInterval(dst, d.Interval(), env.orDefault().IntervalISO)
 	case KindArray:
@@ -194,7 +195,7 @@ func intBits(oid OID) int {
 }
 
 func parseNumericDatum(s string, typmod int32) (Datum, error) {
-	v, err := ParseNumeric(s)
+	v, err := pgnumeric.Parse(s)
 	if err == nil {
 		v, err = ApplyNumericTypmod(v, typmod)
 	}

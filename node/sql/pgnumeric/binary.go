@@ -1,9 +1,12 @@
-package types
+package pgnumeric
 
 import (
 	"encoding/binary"
 
 	"github.com/cockroachdb/apd/v3"
+	"github.com/jackc/pgerrcode"
+
+	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
 // Signs of numeric's binary format.
@@ -15,9 +18,9 @@ const (
 	numericMinusInf = 0xF000
 )
 
-// appendNumericBinary writes numeric_send's format: counts of base-10000 digits, weight,
+// AppendBinary writes numeric_send's format: counts of base-10000 digits, weight,
 // sign, display scale, digits.
-func appendNumericBinary(dst []byte, d *apd.Decimal) []byte {
+func AppendBinary(dst []byte, d *apd.Decimal) []byte {
 	put := binary.BigEndian.AppendUint16
 	if d.Form != apd.Finite {
 		sign := uint16(numericNaN)
@@ -79,17 +82,17 @@ func appendNumericBinary(dst []byte, d *apd.Decimal) []byte {
 	return dst
 }
 
-// parseNumericBinary reads numeric_recv's format.
-func parseNumericBinary(b []byte) (*apd.Decimal, error) {
+// ParseBinary reads numeric_recv's format.
+func ParseBinary(b []byte) (*apd.Decimal, error) {
 	if len(b) < 8 {
-		return nil, errBinary(OIDNumeric)
+		return nil, errBinary()
 	}
 	n := int(binary.BigEndian.Uint16(b))
 	weight := int(int16(binary.BigEndian.Uint16(b[2:])))
 	sign := binary.BigEndian.Uint16(b[4:])
 	scale := int32(binary.BigEndian.Uint16(b[6:]))
-	if len(b) != 8+2*n || scale > numericMaxScale {
-		return nil, errBinary(OIDNumeric)
+	if len(b) != 8+2*n || scale > MaxScale {
+		return nil, errBinary()
 	}
 	switch sign {
 	case numericNaN:
@@ -98,20 +101,20 @@ func parseNumericBinary(b []byte) (*apd.Decimal, error) {
 		return &apd.Decimal{Form: apd.Infinite, Negative: sign == numericMinusInf}, nil
 	case numericPositive, numericNegative:
 	default:
-		return nil, errBinary(OIDNumeric)
+		return nil, errBinary()
 	}
 	digits := make([]byte, 0, 4*n+1)
 	for i := range n {
 		g := binary.BigEndian.Uint16(b[8+2*i:])
 		if g >= 10000 {
-			return nil, errBinary(OIDNumeric)
+			return nil, errBinary()
 		}
 		digits = append(digits, '0'+byte(g/1000), '0'+byte(g/100%10), '0'+byte(g/10%10), '0'+byte(g%10))
 	}
 	d := &apd.Decimal{Negative: sign == numericNegative}
 	if n > 0 {
 		if _, ok := d.Coeff.SetString(string(digits), 10); !ok {
-			return nil, errBinary(OIDNumeric)
+			return nil, errBinary()
 		}
 	}
 	exponent := int32(4 * (weight - n + 1)) // of the last digit
@@ -127,5 +130,9 @@ func parseNumericBinary(b []byte) (*apd.Decimal, error) {
 		d.Negative = false
 	}
 	// numeric_recv cuts digits beyond the declared scale.
-	return CheckNumeric(TruncNumeric(d, scale))
+	return Check(Trunc(d, scale))
+}
+
+func errBinary() error {
+	return pgerror.New(pgerrcode.InvalidBinaryRepresentation, "incorrect binary data format for type numeric")
 }

@@ -1,4 +1,4 @@
-package builtins
+package pgnumeric
 
 import (
 	"math"
@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
-	"github.com/atolldb/atoll/node/sql/types"
 )
 
 func toFloatApprox(d *apd.Decimal) float64 {
@@ -28,7 +27,8 @@ func precise(digits int32) *apd.Context {
 	return c
 }
 
-func numericSqrt(x *apd.Decimal) (*apd.Decimal, error) {
+// Sqrt is numeric_sqrt.
+func Sqrt(x *apd.Decimal) (*apd.Decimal, error) {
 	switch {
 	case isNaN(x):
 		return x, nil
@@ -38,20 +38,35 @@ func numericSqrt(x *apd.Decimal) (*apd.Decimal, error) {
 		return x, nil
 	}
 	w, _ := weightOf(x)
-	scale := clampScale(max(minSigDigits-((w+1)*nbaseDigits/2-1), scaleOf(x)))
+	scale := clampScale(max(minSigDigits-((w+1)*nbaseDigits/2-1), Scale(x)))
+	return sqrtTo(x, scale), nil
+}
+
+// SqrtOfQuotient returns the root of x / y at the scale of the quotient, as stddev needs it. Both
+// must be finite and not negative.
+func SqrtOfQuotient(x, y *apd.Decimal) (*apd.Decimal, error) {
+	q, err := Div(x, y)
+	if err != nil {
+		return nil, err
+	}
+	return sqrtTo(q, divScale(x, y)), nil
+}
+
+func sqrtTo(x *apd.Decimal, scale int32) *apd.Decimal {
 	// The root of the coefficient at twice the scale and a digit, cut; the digit rounds.
 	n := new(apd.BigInt)
-	if shift := 2*(scale+1) - scaleOf(x); shift >= 0 {
+	if shift := 2*(scale+1) - Scale(x); shift >= 0 {
 		n.Mul(&x.Coeff, pow10(shift))
 	} else {
 		n.Quo(&x.Coeff, pow10(-shift))
 	}
 	d := &apd.Decimal{Exponent: -(scale + 1)}
 	d.Coeff.Sqrt(n)
-	return types.RoundNumeric(d, scale), nil
+	return Round(d, scale)
 }
 
-func numericExp(x *apd.Decimal) (*apd.Decimal, error) {
+// Exp is numeric_exp: e to the power of x.
+func Exp(x *apd.Decimal) (*apd.Decimal, error) {
 	switch {
 	case isNaN(x):
 		return x, nil
@@ -62,7 +77,7 @@ func numericExp(x *apd.Decimal) (*apd.Decimal, error) {
 	}
 	val := toFloatApprox(x) * 0.434294481903252
 	val = min(max(val, -maxResultScale), maxResultScale)
-	scale := clampScale(max(minSigDigits-int32(val), scaleOf(x)))
+	scale := clampScale(max(minSigDigits-int32(val), Scale(x)))
 	return expTo(x, scale)
 }
 
@@ -87,7 +102,7 @@ func normal(d *apd.Decimal, scale int32) *apd.Decimal {
 	if d.Coeff.Sign() == 0 {
 		d.Negative = false
 	}
-	return types.RoundNumeric(d, scale)
+	return Round(d, scale)
 }
 
 // lnWeight is estimate_ln_dweight: the decimal weight of ln(x), x > 0.
@@ -96,12 +111,12 @@ func lnWeight(x *apd.Decimal) int32 {
 		return 0
 	}
 	if x.Cmp(apd.New(9, -1)) >= 0 && x.Cmp(apd.New(11, -1)) <= 0 {
-		d := NumericAdd(x, apd.New(-1, 0))
+		d := Add(x, apd.New(-1, 0))
 		if d.Coeff.Sign() == 0 {
 			return 0
 		}
 		w, first := weightOf(d)
-		return w*nbaseDigits + int32(log10(float64(first)))
+		return w*nbaseDigits + int32(FloatLog10(float64(first)))
 	}
 	// The first two base-10000 digits.
 	w, _ := weightOf(x)
@@ -113,8 +128,8 @@ func lnWeight(x *apd.Decimal) int32 {
 	} else {
 		digits = math.Floor(f * math.Pow10(int(-shift)))
 	}
-	e := ln(digits) + float64(shift)*2.302585092994046
-	return int32(log10(math.Abs(e)))
+	e := FloatLn(digits) + float64(shift)*2.302585092994046
+	return int32(FloatLog10(math.Abs(e)))
 }
 
 func checkLog(x *apd.Decimal) error {
@@ -127,7 +142,8 @@ func checkLog(x *apd.Decimal) error {
 	return nil
 }
 
-func numericLn(x *apd.Decimal) (*apd.Decimal, error) {
+// Ln is numeric_ln: the natural logarithm.
+func Ln(x *apd.Decimal) (*apd.Decimal, error) {
 	if isNaN(x) {
 		return x, nil
 	}
@@ -137,7 +153,7 @@ func numericLn(x *apd.Decimal) (*apd.Decimal, error) {
 	if isInf(x) {
 		return x, nil
 	}
-	return lnTo(x, clampScale(max(minSigDigits-lnWeight(x), scaleOf(x)))), nil
+	return lnTo(x, clampScale(max(minSigDigits-lnWeight(x), Scale(x)))), nil
 }
 
 // brief cuts a number to its first digits: functions that compute so many need no more of
@@ -166,9 +182,10 @@ func lnTo(x *apd.Decimal, scale int32) *apd.Decimal {
 	return normal(lnOf(brief(x, scale+60), scale+40), scale)
 }
 
-func numericLog(base, x *apd.Decimal) (*apd.Decimal, error) {
+// Log is numeric_log: the logarithm of x to a base.
+func Log(base, x *apd.Decimal) (*apd.Decimal, error) {
 	if isNaN(base) || isNaN(x) {
-		return numNaN(), nil
+		return NaN(), nil
 	}
 	if err := checkLog(base); err != nil {
 		return nil, err
@@ -178,14 +195,14 @@ func numericLog(base, x *apd.Decimal) (*apd.Decimal, error) {
 	}
 	if isInf(base) {
 		if isInf(x) {
-			return numNaN(), nil
+			return NaN(), nil
 		}
 		return new(apd.Decimal), nil
 	}
 	if isInf(x) {
 		return x, nil
 	}
-	scale := clampScale(max(minSigDigits-(lnWeight(x)-lnWeight(base)), scaleOf(base), scaleOf(x)))
+	scale := clampScale(max(minSigDigits-(lnWeight(x)-lnWeight(base)), Scale(base), Scale(x)))
 	lb := lnOf(brief(base, scale+80+nearOne(base)), scale+60)
 	if lb.IsZero() {
 		return nil, errDivisionByZero()
@@ -198,19 +215,20 @@ func numericLog(base, x *apd.Decimal) (*apd.Decimal, error) {
 	return normal(&q, scale), nil
 }
 
-func isInteger(d *apd.Decimal) bool { return minScale(d) == 0 }
+func isInteger(d *apd.Decimal) bool { return MinScale(d) == 0 }
 
-func numericPower(base, exp *apd.Decimal) (*apd.Decimal, error) {
+// Power is numeric_power: base to the power of exp.
+func Power(base, exp *apd.Decimal) (*apd.Decimal, error) {
 	if d, done, err := powerSpecial(base, exp); done {
 		return d, err
 	}
 	if isInteger(exp) {
-		if n := types.TruncNumeric(exp, 0); n.Coeff.IsInt64() && n.Coeff.Int64() <= math.MaxInt32 {
+		if n := Trunc(exp, 0); n.Coeff.IsInt64() && n.Coeff.Int64() <= math.MaxInt32 {
 			e := n.Coeff.Int64()
 			if n.Negative {
 				e = -e
 			}
-			return powerInt(base, e, clampScale(max(minSigDigits, scaleOf(base))))
+			return powerInt(base, e, clampScale(max(minSigDigits, Scale(base))))
 		}
 	}
 	if base.Coeff.Sign() == 0 {
@@ -219,12 +237,12 @@ func numericPower(base, exp *apd.Decimal) (*apd.Decimal, error) {
 	neg := false
 	if base.Negative { // powerSpecial saw to it that exp is an integer
 		var bit apd.BigInt
-		n := types.TruncNumeric(exp, 0)
+		n := Trunc(exp, 0)
 		neg = bit.Rem(&n.Coeff, apd.NewBigInt(2)).Sign() != 0
-		base = NumericNeg(base)
+		base = Neg(base)
 	}
 	low := max(8-lnWeight(base), 0)
-	val := toFloatApprox(types.RoundNumeric(NumericMul(lnTo(base, low), exp), low))
+	val := toFloatApprox(Round(Mul(lnTo(base, low), exp), low))
 	if math.Abs(val) > maxResultScale*3.01 {
 		if val > 0 {
 			return nil, errOverflow()
@@ -232,7 +250,7 @@ func numericPower(base, exp *apd.Decimal) (*apd.Decimal, error) {
 		return &apd.Decimal{Exponent: -maxDisplayScale}, nil
 	}
 	val *= 0.434294481903252
-	scale := clampScale(max(minSigDigits-int32(val), scaleOf(base), scaleOf(exp)))
+	scale := clampScale(max(minSigDigits-int32(val), Scale(base), Scale(exp)))
 	digits := scale + int32(math.Max(val, 0)) + 20
 	ln := lnOf(brief(base, digits+60+nearOne(base)), digits+40)
 	out := expOf(product(ln, exp, digits+40), digits+20)
@@ -247,12 +265,12 @@ func powerSpecial(base, exp *apd.Decimal) (d *apd.Decimal, done bool, err error)
 		if exp.Form == apd.Finite && exp.Coeff.Sign() == 0 {
 			return one, true, nil
 		}
-		return numNaN(), true, nil
+		return NaN(), true, nil
 	case isNaN(exp):
 		if base.Form == apd.Finite && base.Cmp(one) == 0 {
 			return one, true, nil
 		}
-		return numNaN(), true, nil
+		return NaN(), true, nil
 	}
 	zeroBase := base.Form == apd.Finite && base.Coeff.Sign() == 0
 	if zeroBase && exp.Negative {
@@ -276,7 +294,7 @@ func powerSpecial(base, exp *apd.Decimal) (d *apd.Decimal, done bool, err error)
 			return one, true, nil
 		}
 		if (isInf(abs) || abs.Cmp(one) > 0) == !exp.Negative {
-			return numInf(false), true, nil
+			return Inf(false), true, nil
 		}
 		return new(apd.Decimal), true, nil
 	}
@@ -289,22 +307,22 @@ func powerSpecial(base, exp *apd.Decimal) (d *apd.Decimal, done bool, err error)
 	case exp.Negative:
 		return new(apd.Decimal), true, nil
 	}
-	n := types.TruncNumeric(exp, 0)
+	n := Trunc(exp, 0)
 	odd := new(apd.BigInt).Rem(&n.Coeff, apd.NewBigInt(2)).Sign() != 0
-	return numInf(base.Negative && odd), true, nil
+	return Inf(base.Negative && odd), true, nil
 }
 
 // powerInt is power_var_int.
 func powerInt(base *apd.Decimal, exp int64, scale int32) (*apd.Decimal, error) {
 	switch exp {
 	case 0:
-		return types.RoundNumeric(apd.New(1, 0), scale), nil
+		return Round(apd.New(1, 0), scale), nil
 	case 1:
-		return types.RoundNumeric(base, scale), nil
+		return Round(base, scale), nil
 	case -1:
 		return quo(apd.New(1, 0), base, scale, true), nil
 	case 2:
-		return types.RoundNumeric(NumericMul(base, base), scale), nil
+		return Round(Mul(base, base), scale), nil
 	}
 	if base.Coeff.Sign() == 0 {
 		if exp < 0 {
@@ -319,10 +337,10 @@ func powerInt(base *apd.Decimal, exp int64, scale int32) (*apd.Decimal, error) {
 	if f+1 < -float64(scale) || f+1 < -maxDisplayScale {
 		return &apd.Decimal{Exponent: -scale}, nil
 	}
-	if f > numericMaxWeight+1 {
+	if f > MaxDigits+1 {
 		return nil, errOverflow()
 	}
-	digits := max(scale+int32(f)+20+int32(log10(math.Abs(float64(exp)))+1), 20) + 20
+	digits := max(scale+int32(f)+20+int32(FloatLog10(math.Abs(float64(exp)))+1), 20) + 20
 	n, sq, out := exp, base, apd.New(1, 0)
 	if n < 0 {
 		n = -n
@@ -349,5 +367,5 @@ func log10Approx(d *apd.Decimal) float64 {
 	cut := max(n-17, 0)
 	top.Quo(&d.Coeff, pow10(int32(cut)))
 	f, _ := apd.NewWithBigInt(&top, 0).Float64()
-	return log10(f) + float64(cut) + float64(d.Exponent)
+	return FloatLog10(f) + float64(cut) + float64(d.Exponent)
 }

@@ -1,4 +1,4 @@
-package builtins
+package pgnumeric
 
 import (
 	"strings"
@@ -18,7 +18,7 @@ func TestExponentials(t *testing.T) {
 		for _, digits := range []int32{20, 300, 3000} {
 			x := brief(x, digits)
 			back := lnOf(expOf(x, digits+3000), digits+50)
-			off := NumericAdd(back, NumericNeg(x))
+			off := Add(back, Neg(x))
 			require.Less(t, off.Abs(off).Cmp(apd.New(1, -digits)), 0, "%.40s to %d digits", text, digits)
 		}
 	}
