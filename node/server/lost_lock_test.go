@@ -34,12 +34,15 @@ func keptLock(t *testing.T, dsn string) {
 // boundCopy: between Bind and Execute of a COPY, others lock the table, or change it.
 func boundCopy(t *testing.T, dsn string) {
 	b, w := connect(t, dsn), newWire(t, dsn)
-	mustExec(t, b, "create table filled (id int primary key, n int)")
 	for change, want := range map[string]string{
 		"begin; lock table filled in exclusive mode": pgerrcode.LockNotAvailable,
-		"create index on filled (n)":                 pgerrcode.SerializationFailure,
+		"create index on filled (n)":                 "COPY 1",
+		"alter table filled add column more int":     pgerrcode.BadCopyFileFormat,
+		"drop table filled":                          pgerrcode.UndefinedTable,
 		"select":                                     "COPY 1",
 	} {
+		mustExec(t, b, "drop table if exists filled")
+		mustExec(t, b, "create table filled (id int primary key, n int)")
 		w.fe.SendQuery(&pgproto3.Query{String: "begin isolation level read committed; set local lock_timeout = '300ms'"})
 		w.until(&pgproto3.ReadyForQuery{})
 		w.fe.SendParse(&pgproto3.Parse{Query: "copy filled from stdin"})
@@ -53,9 +56,14 @@ func boundCopy(t *testing.T, dsn string) {
 		w.fe.Send(&pgproto3.CopyDone{})
 		w.fe.SendSync(&pgproto3.Sync{})
 		require.Equal(t, []string{want}, w.until(&pgproto3.ReadyForQuery{}), change)
-		w.fe.SendQuery(&pgproto3.Query{String: "rollback"})
+		w.fe.SendQuery(&pgproto3.Query{String: "commit"})
 		w.until(&pgproto3.ReadyForQuery{})
 		mustExec(t, b, "rollback")
+		if want == "COPY 1" {
+			var rows int
+			require.NoError(t, b.QueryRow(sqlContext(t), "select count(*) from filled where n = 1").Scan(&rows))
+			require.Equal(t, 1, rows, change)
+		}
 	}
 }
 

@@ -153,7 +153,12 @@ func (pt *portal) CopyIn(ctx context.Context, data client.CopyReader) (tag strin
 		if pt.p.s.tx.readOnly {
 			return readOnlyViolation("COPY FROM")
 		}
-		tag, err = pt.p.s.copyFrom(ctx, pt.copy, data)
+		// The table may have changed since Bind. PostgreSQL looks it up only now.
+		c, err := pt.p.s.bindCopy(ctx, pt.copy.st, pt.copy.node)
+		if err != nil {
+			return err
+		}
+		tag, err = pt.p.s.copyFrom(ctx, c, data)
 		return err
 	})
 	return tag, err

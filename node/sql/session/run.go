@@ -393,14 +393,6 @@ func (st statistics) Rows(table catalog.ID) float64 {
 
 // newInserter starts a COPY FROM.
 func (s *Session) newInserter(ctx context.Context, c *copyStatement) (*exec.Inserter, error) {
-	// Other statements may have run since the portal was bound.
-	now, err := s.catalogView().Table(ctx, c.table.ID)
-	if err != nil {
-		return nil, err
-	}
-	if now == nil || now.Version != c.table.Version || now.ModTime != c.table.ModTime {
-		return nil, &catalog.RestartError{Reason: "the definition of " + c.table.Name + " changed after COPY was bound"}
-	}
 	names := make([]string, len(c.columns))
 	for i, col := range c.columns {
 		names[i] = col.Name
