@@ -216,26 +216,28 @@ func TestSessions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, f := range files {
-		b, err := os.ReadFile("testdata/sessions/" + f.Name())
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, sc := range parseScripts(string(b)) {
-			for _, level := range scriptLevels {
-				number++
-				if text := strings.Join(sc.steps, "\n"); !sc.setup && !only.MatchString(sc.about+text) || level != scriptLevels[0] && !strings.Contains(text, "%") {
-					continue
-				}
-				wants := make(chan string, 1)
-				go func() { wants <- postgres.play(t, sc, level, number) }()
-				got, want := atoll.play(t, sc, level, number), <-wants
-				switch why := sc.differs[level]; {
-				case got != want && why == "":
-					t.Errorf("%s:%d at %s: %s\n  Atoll:\n    %s\n  PostgreSQL:\n    %s", f.Name(), sc.line, level, sc.about, got, want)
-				case got == want && why != "":
-					t.Errorf("%s:%d at %s: no difference any more, take the mark away (%s)", f.Name(), sc.line, level, why)
+		t.Run(strings.TrimSuffix(f.Name(), ".sql"), func(t *testing.T) {
+			b, err := os.ReadFile("testdata/sessions/" + f.Name())
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, sc := range parseScripts(string(b)) {
+				for _, level := range scriptLevels {
+					number++
+					if text := strings.Join(sc.steps, "\n"); !sc.setup && !only.MatchString(sc.about+text) || level != scriptLevels[0] && !strings.Contains(text, "%") {
+						continue
+					}
+					wants := make(chan string, 1)
+					go func() { wants <- postgres.play(t, sc, level, number) }()
+					got, want := atoll.play(t, sc, level, number), <-wants
+					switch why := sc.differs[level]; {
+					case got != want && why == "":
+						t.Errorf("%s:%d at %s: %s\n  Atoll:\n    %s\n  PostgreSQL:\n    %s", f.Name(), sc.line, level, sc.about, got, want)
+					case got == want && why != "":
+						t.Errorf("%s:%d at %s: no difference any more, take the mark away (%s)", f.Name(), sc.line, level, why)
+					}
 				}
 			}
-		}
+		})
 	}
 }
