@@ -33,6 +33,8 @@ var rules = []rule{
 		why: "regular expressions know strings and a Meter, not SQL values"},
 	{pkgs: "node/sql/pgnumeric", forbid: []string{module + "node"}, allow: []string{module + "node/sql/pgnumeric", module + "node/sql/pgerror"}, deep: true,
 		why: "types is built on pgnumeric"},
+	{pkgs: "node/sql/pgtime", forbid: []string{module + "node"}, allow: []string{module + "node/sql/pgtime", module + "node/sql/pgnumeric", module + "node/sql/pgerror"}, deep: true,
+		why: "types is built on pgtime"},
 	{pkgs: "node/txn", forbid: []string{module + "node/store", module + "node/replica", module + "node/sql", module + "node/storage"},
 		why: "a transaction speaks to ranges through kv.Sender"},
 	{pkgs: "node/kv", forbid: []string{module + "node/store", module + "node/replica", module + "node/txn", module + "node/sql", module + "node/storage"},

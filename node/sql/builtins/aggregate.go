@@ -8,6 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -240,11 +241,11 @@ func (a *sumFloatAcc) Result(*EvalContext) (types.Datum, error) {
 type sumIntervalAcc struct {
 	avg bool
 	n   int64
-	sum types.Interval
+	sum pgtime.Interval
 }
 
 func (a *sumIntervalAcc) Add(_ *EvalContext, args []types.Datum) error {
-	s, err := intervalAdd(a.sum, args[0].Interval())
+	s, err := pgtime.AddIntervals(a.sum, args[0].Interval())
 	a.sum = s
 	a.n++
 	return err
@@ -257,7 +258,7 @@ func (a *sumIntervalAcc) Result(*EvalContext) (types.Datum, error) {
 	if !a.avg {
 		return types.NewInterval(a.sum), nil
 	}
-	v, err := intervalScale(a.sum, 1/float64(a.n), float64(a.n))
+	v, err := pgtime.ScaleInterval(a.sum, 1/float64(a.n), float64(a.n))
 	return types.NewInterval(v), err
 }
 

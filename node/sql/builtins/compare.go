@@ -3,6 +3,7 @@ package builtins
 import (
 	"strings"
 
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -115,7 +116,7 @@ func compareFuncs(r *registry) {
 
 // crossDateCompare compares dates, timestamps and timestamptz with each other.
 func crossDateCompare(r *registry) {
-	toTZ := func(ctx *EvalContext, ts int64) int64 { return types.LocalToUTC(ts, ctx.location()) }
+	toTZ := func(ctx *EvalContext, ts int64) int64 { return pgtime.LocalToUTC(ts, ctx.location()) }
 	conv := map[string]func(*EvalContext, types.Datum) int64{
 		"date":      func(_ *EvalContext, d types.Datum) int64 { return dateToTimestampOrInf(d.Int()) },
 		"timestamp": func(_ *EvalContext, d types.Datum) int64 { return d.Int() },
@@ -153,10 +154,10 @@ func crossDateCompare(r *registry) {
 // dateToTimestampOrInf is the date's midnight; a date beyond timestamps counts as infinite.
 func dateToTimestampOrInf(d int64) int64 {
 	switch {
-	case d == int64(types.DateInfinity) || d > 106751991:
-		return types.TimestampInfinity
-	case d == int64(types.DateNegInfinity):
-		return types.TimestampNegInfinity
+	case d == int64(pgtime.DateInfinity) || d > 106751991:
+		return pgtime.TimestampInfinity
+	case d == int64(pgtime.DateNegInfinity):
+		return pgtime.TimestampNegInfinity
 	}
-	return d * usPerDay
+	return d * pgtime.MicrosPerDay
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -37,7 +38,7 @@ func sessionFuncs(r *registry) {
 		return types.NewInt(int64(s.Identity().BackendPID)), nil
 	}), "pg_backend_pid")
 	r.fn(withSession(func(_ *EvalContext, s Session, _ []types.Datum) (types.Datum, error) {
-		return types.NewTimestamp(types.TimestampFromTime(s.Identity().ServerStarted)), nil
+		return types.NewTimestamp(pgtime.TimestampFromTime(s.Identity().ServerStarted)), nil
 	}), "pg_postmaster_start_time", "pg_conf_load_time")
 	for key, terminate := range map[string]bool{"pg_cancel_backend": false, "pg_terminate_backend": true} {
 		r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -155,7 +156,7 @@ func seriesNumeric(_ *EvalContext, a []types.Datum, emit func([]types.Datum) (bo
 func seriesTimestamp(tz bool) SetFn {
 	return func(ctx *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
 		step := a[2].Interval()
-		dir := types.CompareInterval(step, types.Interval{})
+		dir := pgtime.CompareInterval(step, pgtime.Interval{})
 		if dir == 0 {
 			return errStepZero()
 		}
@@ -166,14 +167,14 @@ func seriesTimestamp(tz bool) SetFn {
 			if more, err := emit(row[:]); !more || err != nil {
 				return err
 			}
-			if !types.TimestampFinite(v) {
+			if !pgtime.TimestampFinite(v) {
 				return nil
 			}
 			var err error
 			if tz {
-				v, err = timestampTZPlus(v, step, ctx.location())
+				v, err = pgtime.TimestampTZPlus(v, step, ctx.location())
 			} else {
-				v, err = timestampPlus(v, step)
+				v, err = pgtime.TimestampPlus(v, step)
 			}
 			if err != nil {
 				return err

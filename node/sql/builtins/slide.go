@@ -6,6 +6,7 @@ import (
 	"github.com/cockroachdb/apd/v3"
 
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -134,7 +135,7 @@ func (a *sumIntervalAcc) Remove(_ *EvalContext, args []types.Datum) bool {
 	if v.Months == math.MinInt32 || v.Days == math.MinInt32 || v.Micros == math.MinInt64 {
 		return false
 	}
-	s, err := intervalAdd(a.sum, types.Interval{Months: -v.Months, Days: -v.Days, Micros: -v.Micros})
+	s, err := pgtime.AddIntervals(a.sum, pgtime.Interval{Months: -v.Months, Days: -v.Days, Micros: -v.Micros})
 	a.sum, a.n = s, a.n-1
 	return err == nil
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -95,7 +96,7 @@ var (
 
 // clock is what date patterns print.
 type clock struct {
-	types.Civil
+	pgtime.Civil
 	days     int64 // since 2000-01-01; meaningless for intervals
 	interval bool
 	zone     string
@@ -103,31 +104,31 @@ type clock struct {
 }
 
 func timestampToChar(ctx *EvalContext, t int64, f string, tz bool) (types.Datum, error) {
-	if f == "" || !types.TimestampFinite(t) {
+	if f == "" || !pgtime.TimestampFinite(t) {
 		return types.Null, nil
 	}
 	c := clock{}
 	if tz {
-		c.Civil = types.CivilTimestampTZ(t, ctx.location())
-		c.zone, _ = types.TimeFromTimestamp(t).In(ctx.location()).Zone()
+		c.Civil = pgtime.CivilTimestampTZ(t, ctx.location())
+		c.zone, _ = pgtime.TimeFromTimestamp(t).In(ctx.location()).Zone()
 		c.hasZone = true
-		t += int64(c.Offset) * usPerSecond
+		t += int64(c.Offset) * pgtime.MicrosPerSecond
 	} else {
-		c.Civil = types.CivilTimestamp(t)
+		c.Civil = pgtime.CivilTimestamp(t)
 	}
-	c.days = floorDiv(t, usPerDay)
+	c.days = pgtime.TimestampToDate(t)
 	s, err := c.format(ctx, f)
 	return types.NewString(s), err
 }
 
-func intervalToChar(ctx *EvalContext, v types.Interval, f string) (types.Datum, error) {
+func intervalToChar(ctx *EvalContext, v pgtime.Interval, f string) (types.Datum, error) {
 	if f == "" {
 		return types.Null, nil
 	}
 	c := clock{interval: true}
 	c.Year, c.Month, c.Day = int64(v.Months/12), int64(v.Months%12), int64(v.Days)
-	c.Hour, c.Minute, c.Second = v.Micros/usPerHour, v.Micros/usPerMinute%60, v.Micros/usPerSecond%60
-	c.Micros = v.Micros % usPerSecond
+	c.Hour, c.Minute, c.Second = v.Micros/pgtime.MicrosPerHour, v.Micros/pgtime.MicrosPerMinute%60, v.Micros/pgtime.MicrosPerSecond%60
+	c.Micros = v.Micros % pgtime.MicrosPerSecond
 	c.days = int64(v.Months)*30 + int64(v.Days)
 	s, err := c.format(ctx, f)
 	return types.NewString(s), err
@@ -195,7 +196,7 @@ func (c *clock) node(n dateNode) (string, error) {
 	lowerCase := n.spell == strings.ToLower(n.spell)
 	half := func(am, pm string) string {
 		s := am
-		if floorMod(c.Hour, 24) >= 12 {
+		if mod(c.Hour, 24) >= 12 {
 			s = pm
 		}
 		if lowerCase {
@@ -260,7 +261,7 @@ func (c *clock) node(n dateNode) (string, error) {
 		if c.interval {
 			return pad(year/100, 2, n.fm), nil
 		}
-		return pad(span(c.Year, 100), 2, n.fm), nil
+		return pad(pgtime.Century(c.Year), 2, n.fm), nil
 	case "J":
 		return strconv.FormatInt(c.julian(), 10), nil
 	}
@@ -272,9 +273,9 @@ func (c *clock) node(n dateNode) (string, error) {
 
 func (c *clock) julian() int64 {
 	if c.interval {
-		return types.DaysFromCivil(c.Year, max(c.Month, 1), c.Day) + 2451545
+		return pgtime.DaysFromCivil(c.Year, max(c.Month, 1), c.Day) + pgtime.EpochJulian
 	}
-	return c.days + 2451545
+	return c.days + pgtime.EpochJulian
 }
 
 func (c *clock) romanMonth(n dateNode) string {
@@ -285,7 +286,7 @@ func (c *clock) romanMonth(n dateNode) string {
 	if c.Month < 0 || c.Month == 0 && c.Year < 0 { // of an interval; whole years have no months left
 		i = c.Month
 	}
-	s := romanMonth[floorMod(i, 12)]
+	s := romanMonth[mod(i, 12)]
 	if n.spell[0] == 'r' {
 		s = strings.ToLower(s)
 	}
@@ -297,12 +298,12 @@ func (c *clock) romanMonth(n dateNode) string {
 
 // dateNode prints the patterns that need a calendar date or a zone.
 func (c *clock) dateNode(n dateNode, lowerCase bool) (string, error) {
-	isoYear, isoWk := isoWeek(c.days)
+	isoYear, isoWk := pgtime.ISOWeek(c.days)
 	if isoYear <= 0 {
 		isoYear = 1 - isoYear
 	}
-	dow := floorMod(c.days+6, 7)
-	yday := c.days - types.DaysFromCivil(c.Year, 1, 1) + 1
+	dow := pgtime.Weekday(c.days)
+	yday := c.days - pgtime.DaysFromCivil(c.Year, 1, 1) + 1
 	era := func(bc, ad string) string {
 		s := ad
 		if c.Year <= 0 {
@@ -375,6 +376,9 @@ func sign(v int) byte {
 	return '+'
 }
 
+// mod is v modulo n, and never negative.
+func mod(v, n int64) int64 { return (v%n + n) % n }
+
 func absInt(v int) int { return max(v, -v) }
 
 // dateParser is what to_timestamp and to_date read.
@@ -399,11 +403,11 @@ func toTimestamp(ctx *EvalContext, s, f string) (types.Datum, error) {
 	if err != nil {
 		return types.Null, err
 	}
-	local := types.RoundTimestamp(days*usPerDay+p.h*usPerHour+p.mi*usPerMinute+p.s*usPerSecond+p.us, p.precision)
+	local := pgtime.RoundTimestamp(days*pgtime.MicrosPerDay+p.h*pgtime.MicrosPerHour+p.mi*pgtime.MicrosPerMinute+p.s*pgtime.MicrosPerSecond+p.us, p.precision)
 	if p.haveTZ {
-		return ts(checkTimestamp(local - p.offset*usPerSecond))
+		return ts(pgtime.CheckTimestamp(local - p.offset*pgtime.MicrosPerSecond))
 	}
-	return ts(checkTimestamp(types.LocalToUTC(local, ctx.location())))
+	return ts(pgtime.CheckTimestamp(pgtime.LocalToUTC(local, ctx.location())))
 }
 
 func toDate(ctx *EvalContext, s, f string) (types.Datum, error) {
@@ -411,7 +415,7 @@ func toDate(ctx *EvalContext, s, f string) (types.Datum, error) {
 	if err != nil {
 		return types.Null, err
 	}
-	return checkDate(days)
+	return date(pgtime.CheckDate(days))
 }
 
 func parseByFormat(ctx *EvalContext, s, f string) (*dateParser, int64, error) {
@@ -641,20 +645,20 @@ func (p *dateParser) days(s string) (int64, error) {
 		return bad()
 	}
 	if p.julian != 0 {
-		return p.julian - 2451545, nil
+		return p.julian - pgtime.EpochJulian, nil
 	}
 	y := p.year()
 	if p.doy != 0 {
 		if p.y == 0 && p.cc == 0 {
 			return 0, pgerror.New(pgerrcode.InvalidDatetimeFormat, "cannot calculate day of year without year information")
 		}
-		return types.DaysFromCivil(y, 1, 1) + p.doy - 1, nil
+		return pgtime.DaysFromCivil(y, 1, 1) + p.doy - 1, nil
 	}
 	m, d := max(p.m, 1), max(p.d, 1)
-	if p.m < 0 || m > 12 || p.d < 0 || d > types.DaysInMonth(y, m) {
+	if p.m < 0 || m > 12 || p.d < 0 || d > pgtime.DaysInMonth(y, m) {
 		return bad()
 	}
-	return types.DaysFromCivil(y, m, d), nil
+	return pgtime.DaysFromCivil(y, m, d), nil
 }
 
 // year combines year, century and BC as PostgreSQL does; the result counts 1 BC as 0.

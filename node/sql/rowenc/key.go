@@ -21,6 +21,7 @@ import (
 
 	"github.com/atolldb/atoll/node/encoding"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -68,7 +69,7 @@ func AppendKey(dst []byte, oid types.OID, d types.Datum, dir encoding.Direction,
 	case types.KindNumeric:
 		return encoding.AppendDecimal(dst, d.Numeric(), dir), nil
 	case types.KindInterval:
-		days, us := types.IntervalSpan(d.Interval())
+		days, us := pgtime.IntervalSpan(d.Interval())
 		return encoding.AppendInt(encoding.AppendInt(dst, days, dir), us, dir), nil
 	}
 	from := len(dst)
@@ -185,7 +186,7 @@ func NeedsValue(oid types.OID, typmod int32, d types.Datum) bool {
 		return strings.HasSuffix(s, " ")
 	case types.KindInterval:
 		v := d.Interval()
-		days, us := types.IntervalSpan(v)
+		days, us := pgtime.IntervalSpan(v)
 		return v.Months != 0 || int64(v.Days) != days || v.Micros != us
 	case types.KindJSON, types.KindArray, types.KindRecord:
 		return true
@@ -277,7 +278,7 @@ func decodeOtherKey(b []byte, oid types.OID, typmod int32, dir encoding.Directio
 		if days != int64(int32(days)) { // more days than the field holds: NeedsValue was true
 			return types.Null, rest, nil
 		}
-		return types.NewInterval(types.Interval{Days: int32(days), Micros: us}), rest, nil
+		return types.NewInterval(pgtime.Interval{Days: int32(days), Micros: us}), rest, nil
 	case types.KindArray, types.KindRecord, types.KindJSON:
 		rest, err := skipDeep(b, oid, dir)
 		return types.Null, rest, err

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/apd/v3"
 
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -442,7 +443,7 @@ func decodeInterval(b []byte) (types.Datum, bool) {
 	if !ok1 || !ok2 || !ok3 || len(b) != 0 || months != int64(int32(months)) || days != int64(int32(days)) {
 		return types.Null, false
 	}
-	return types.NewInterval(types.Interval{Months: int32(months), Days: int32(days), Micros: us}), true
+	return types.NewInterval(pgtime.Interval{Months: int32(months), Days: int32(days), Micros: us}), true
 }
 
 const (

@@ -16,6 +16,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -275,7 +276,7 @@ func (s *Session) boundedTime(ctx context.Context, now hlc.Timestamp, name strin
 			return now, err
 		}
 		iv := back.Interval()
-		if bound, err = shift(now, types.Interval{Months: -iv.Months, Days: -iv.Days, Micros: -iv.Micros}); err != nil {
+		if bound, err = shift(now, pgtime.Interval{Months: -iv.Months, Days: -iv.Days, Micros: -iv.Micros}); err != nil {
 			return now, err
 		}
 		if now.Less(bound) {
@@ -374,8 +375,8 @@ func finite(micros int64, what string) (hlc.Timestamp, error) {
 	if micros == math.MinInt64 || micros == math.MaxInt64 {
 		return hlc.Timestamp{}, badTime(what)
 	}
-	ts := fromTime(types.TimeFromTimestamp(micros))
-	if ts.WallNanos <= 0 || ts.WallNanos/1000 != types.TimeFromTimestamp(micros).UnixMicro() {
+	ts := fromTime(pgtime.TimeFromTimestamp(micros))
+	if ts.WallNanos <= 0 || ts.WallNanos/1000 != pgtime.TimeFromTimestamp(micros).UnixMicro() {
 		return hlc.Timestamp{}, badTime(what)
 	}
 	return ts, nil
@@ -384,13 +385,13 @@ func finite(micros int64, what string) (hlc.Timestamp, error) {
 func (s *Session) textTime(now hlc.Timestamp, text string) (hlc.Timestamp, error) {
 	text = strings.TrimSpace(text)
 	if strings.HasPrefix(text, "-") || strings.HasPrefix(text, "+") {
-		iv, err := types.ParseInterval(text, -1, s.env)
+		iv, err := pgtime.ParseInterval(text, -1)
 		if err != nil {
 			return now, err
 		}
 		return shift(now, iv)
 	}
-	ts, err := types.ParseTimestampTZ(text, -1, s.env)
+	ts, err := pgtime.ParseTimestampTZ(text, -1, s.env.Time())
 	if err != nil {
 		return now, err
 	}
@@ -405,7 +406,7 @@ func badTime(text string) error {
 func fromTime(t time.Time) hlc.Timestamp { return hlc.Timestamp{WallNanos: t.UnixNano()} }
 
 // shift adds an interval to the clock.
-func shift(now hlc.Timestamp, iv types.Interval) (hlc.Timestamp, error) {
+func shift(now hlc.Timestamp, iv pgtime.Interval) (hlc.Timestamp, error) {
 	const day = 24 * time.Hour
 	days := iv.Micros / day.Microseconds()
 	t := now.Time().AddDate(0, int(iv.Months), int(iv.Days)+int(days)).Add(time.Duration(iv.Micros%day.Microseconds()) * time.Microsecond)

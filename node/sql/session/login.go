@@ -11,7 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/ddl"
-	"github.com/atolldb/atoll/node/sql/types"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/txn"
 )
 
@@ -34,7 +34,7 @@ func (e *Engine) Credential(ctx context.Context, user, _ string, _ bool) (client
 
 // expired reports whether a role's password is past its VALID UNTIL.
 func expired(r *catalog.Role) bool {
-	return r.ValidUntil != 0 && r.ValidUntil < time.Since(types.TimeFromTimestamp(0)).Microseconds()
+	return r.ValidUntil != 0 && r.ValidUntil < time.Since(pgtime.TimeFromTimestamp(0)).Microseconds()
 }
 
 func (e *Engine) loginSecret(ctx context.Context) ([]byte, error) {

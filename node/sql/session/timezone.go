@@ -10,6 +10,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/plan/bind"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -45,7 +46,7 @@ func parseTimeZone(value string) (string, error) {
 		if len(text) < 2 || text[0] != '\'' || text[len(text)-1] != '\'' {
 			return "", invalid
 		}
-		v, err := types.ParseInterval(text[1:len(text)-1], -1, nil)
+		v, err := pgtime.ParseInterval(text[1:len(text)-1], -1)
 		switch limit := maxZoneOffset.Microseconds(); {
 		case err != nil:
 			return "", err

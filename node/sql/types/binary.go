@@ -8,6 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
 // AppendBinary prints a value that is not NULL as the type's send function does.
@@ -41,7 +42,7 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		return be.AppendUint32(dst, uint32(d.bits)), nil
 	case KindTime:
 		if oid == OIDTimeTZ {
-			us, east := UnpackTimeTZ(d.Int())
+			us, east := pgtime.UnpackTimeTZ(d.Int())
 			return be.AppendUint32(be.AppendUint64(dst, uint64(us)), uint32(int32(-east))), nil
 		}
 		return be.AppendUint64(dst, d.bits), nil
@@ -192,15 +193,15 @@ func ParseBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 	case OIDTimestamp, OIDTimestampTZ:
 		if fixed(8) {
 			v := int64(be.Uint64(b))
-			if TimestampFinite(v) && !TimestampInRange(v) {
+			if pgtime.TimestampFinite(v) && !pgtime.TimestampInRange(v) {
 				return Null, pgerror.New(pgerrcode.DatetimeFieldOverflow, "timestamp out of range")
 			}
-			return NewTimestamp(RoundTimestamp(v, typmod)), nil
+			return NewTimestamp(pgtime.RoundTimestamp(v, typmod)), nil
 		}
 	case OIDDate:
 		if fixed(4) {
 			v := int32(be.Uint32(b))
-			if DateFinite(int64(v)) && !DateInRange(int64(v)) {
+			if pgtime.DateFinite(int64(v)) && !pgtime.DateInRange(int64(v)) {
 				return Null, pgerror.New(pgerrcode.DatetimeFieldOverflow, "date out of range")
 			}
 			return NewDate(v), nil
@@ -209,7 +210,7 @@ func ParseBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 		return parseTimeBinary(oid, typmod, b)
 	case OIDInterval:
 		if fixed(16) {
-			v, err := ApplyIntervalTypmod(Interval{Micros: int64(be.Uint64(b)), Days: int32(be.Uint32(b[8:])), Months: int32(be.Uint32(b[12:]))}, typmod)
+			v, err := pgtime.ApplyIntervalTypmod(pgtime.Interval{Micros: int64(be.Uint64(b)), Days: int32(be.Uint32(b[8:])), Months: int32(be.Uint32(b[12:]))}, typmod)
 			if err != nil {
 				return Null, err
 			}
@@ -227,10 +228,10 @@ func parseTimeBinary(oid OID, typmod int32, b []byte) (Datum, error) {
 		return Null, errBinary(oid)
 	}
 	us := int64(be.Uint64(b))
-	if us < 0 || us > usPerDay {
+	if us < 0 || us > pgtime.MicrosPerDay {
 		return Null, pgerror.New(pgerrcode.DatetimeFieldOverflow, "time out of range")
 	}
-	us = RoundTime(us, typmod)
+	us = pgtime.RoundTime(us, typmod)
 	if oid == OIDTime {
 		return NewTime(us), nil
 	}
@@ -238,7 +239,7 @@ func parseTimeBinary(oid OID, typmod int32, b []byte) (Datum, error) {
 	if west <= -16*3600 || west >= 16*3600 {
 		return Null, pgerror.New(pgerrcode.InvalidTimeZoneDisplacementValue, "time zone displacement out of range")
 	}
-	return NewTime(PackTimeTZ(us, -int(west))), nil
+	return NewTime(pgtime.PackTimeTZ(us, -int(west))), nil
 }
 
 func parseOtherBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {

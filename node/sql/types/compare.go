@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
 // Compare orders two values of the same type by its default btree order, NULL last (NULLs
@@ -41,7 +42,7 @@ func Compare(a, b Datum) int {
 	case KindNumeric:
 		return pgnumeric.Compare(a.Numeric(), b.Numeric())
 	case KindInterval:
-		return CompareInterval(a.Interval(), b.Interval())
+		return pgtime.CompareInterval(a.Interval(), b.Interval())
 	case KindJSON:
 		return compareJSONText(a.Str(), b.Str())
 	case KindArray:

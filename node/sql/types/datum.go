@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
 // Kind says how a Datum holds its value. Several SQL types may share a kind (text, varchar
@@ -28,7 +29,7 @@ const (
 	KindBytes     // bytea
 	KindUUID      // 16 bytes
 	KindNumeric   // *apd.Decimal
-	KindInterval  // *Interval
+	KindInterval  // *pgtime.Interval
 	KindJSON      // jsonb, as canonical text
 	KindArray     // *Array
 	KindRecord    // *Record
@@ -45,12 +46,6 @@ type Datum struct {
 
 // Null is SQL NULL.
 var Null = Datum{}
-
-// Interval is PostgreSQL's interval: three parts that are kept apart.
-type Interval struct {
-	Months, Days int32
-	Micros       int64
-}
 
 // Array is a PostgreSQL array in row-major order.
 type Array struct {
@@ -134,10 +129,10 @@ func NewText(v []byte) Datum {
 func NewBytes(v []byte) Datum {
 	return Datum{kind: KindBytes, bits: uint64(len(v)), ptr: unsafe.Pointer(unsafe.SliceData(v))}
 }
-func NewUUID(v [16]byte) Datum        { return Datum{kind: KindUUID, ptr: unsafe.Pointer(&v)} }
-func NewNumeric(v *apd.Decimal) Datum { return Datum{kind: KindNumeric, ptr: unsafe.Pointer(v)} }
-func NewInterval(v Interval) Datum    { return Datum{kind: KindInterval, ptr: unsafe.Pointer(&v)} }
-func NewArray(v *Array) Datum         { return Datum{kind: KindArray, ptr: unsafe.Pointer(v)} }
+func NewUUID(v [16]byte) Datum            { return Datum{kind: KindUUID, ptr: unsafe.Pointer(&v)} }
+func NewNumeric(v *apd.Decimal) Datum     { return Datum{kind: KindNumeric, ptr: unsafe.Pointer(v)} }
+func NewInterval(v pgtime.Interval) Datum { return Datum{kind: KindInterval, ptr: unsafe.Pointer(&v)} }
+func NewArray(v *Array) Datum             { return Datum{kind: KindArray, ptr: unsafe.Pointer(v)} }
 func stringLike(k Kind, v string) Datum {
 	return Datum{kind: k, bits: uint64(len(v)), ptr: unsafe.Pointer(unsafe.StringData(v))}
 }
@@ -150,13 +145,13 @@ func (d Datum) IsNull() bool { return d.kind == KindNull }
 
 // The accessors below REQUIRE the matching kind; they do not check it.
 
-func (d Datum) Bool() bool            { return d.bits != 0 }
-func (d Datum) Int() int64            { return int64(d.bits) } // also KindTimestamp, KindDate and KindTime
-func (d Datum) Float() float64        { return math.Float64frombits(d.bits) }
-func (d Datum) Str() string           { return unsafe.String((*byte)(d.ptr), int(d.bits)) } // also KindJSON
-func (d Datum) Bytes() []byte         { return unsafe.Slice((*byte)(d.ptr), int(d.bits)) }
-func (d Datum) UUID() [16]byte        { return *(*[16]byte)(d.ptr) }
-func (d Datum) Numeric() *apd.Decimal { return (*apd.Decimal)(d.ptr) }
-func (d Datum) Interval() Interval    { return *(*Interval)(d.ptr) }
-func (d Datum) Array() *Array         { return (*Array)(d.ptr) }
-func (d Datum) Record() *Record       { return (*Record)(d.ptr) }
+func (d Datum) Bool() bool                { return d.bits != 0 }
+func (d Datum) Int() int64                { return int64(d.bits) } // also KindTimestamp, KindDate and KindTime
+func (d Datum) Float() float64            { return math.Float64frombits(d.bits) }
+func (d Datum) Str() string               { return unsafe.String((*byte)(d.ptr), int(d.bits)) } // also KindJSON
+func (d Datum) Bytes() []byte             { return unsafe.Slice((*byte)(d.ptr), int(d.bits)) }
+func (d Datum) UUID() [16]byte            { return *(*[16]byte)(d.ptr) }
+func (d Datum) Numeric() *apd.Decimal     { return (*apd.Decimal)(d.ptr) }
+func (d Datum) Interval() pgtime.Interval { return *(*pgtime.Interval)(d.ptr) }
+func (d Datum) Array() *Array             { return (*Array)(d.ptr) }
+func (d Datum) Record() *Record           { return (*Record)(d.ptr) }

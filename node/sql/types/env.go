@@ -2,7 +2,8 @@ package types
 
 import (
 	"time"
-	_ "time/tzdata" // sessions set TimeZone on machines that have no zone files
+
+	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
 // Env is what reading and printing values depends on beside the value: the session's
@@ -45,16 +46,8 @@ func (e *Env) orDefault() *Env {
 	return e
 }
 
-func (e *Env) location() *time.Location {
-	if e == nil || e.Location == nil {
-		return time.UTC
-	}
-	return e.Location
-}
-
-func (e *Env) now() time.Time {
-	if e == nil || e.Now.IsZero() {
-		return time.Now()
-	}
-	return e.Now
+// Time returns the settings that reading dates and times depends on.
+func (e *Env) Time() pgtime.Env {
+	e = e.orDefault()
+	return pgtime.Env{Location: e.Location, Now: e.Now}
 }

@@ -420,3 +420,7 @@ func runePrefix(s string, n int) (head, tail string) {
 	}
 	return s, ""
 }
+
+func isDigit(c byte) bool { return c >= '0' && c <= '9' }
+func isAlpha(c byte) bool { return c|0x20 >= 'a' && c|0x20 <= 'z' || c >= 0x80 }
+func isSpace(c byte) bool { return c == ' ' || c >= '\t' && c <= '\r' }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
 // AppendText prints a value that is not NULL as the type's output function does.
@@ -35,16 +36,16 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 		return AppendFloat(dst, d.Float(), bits, env.orDefault().ExtraFloatDigits)
 	case KindTimestamp:
 		if oid == OIDTimestampTZ {
-			return AppendTimestampTZ(dst, d.Int(), env.location())
+			return pgtime.AppendTimestampTZ(dst, d.Int(), env.orDefault().Location)
 		}
-		return AppendTimestamp(dst, d.Int())
+		return pgtime.AppendTimestamp(dst, d.Int())
 	case KindDate:
-		return AppendDate(dst, d.Int())
+		return pgtime.AppendDate(dst, d.Int())
 	case KindTime:
 		if oid == OIDTimeTZ {
-			return AppendTimeTZ(dst, d.Int())
+			return pgtime.AppendTimeTZ(dst, d.Int())
 		}
-		return AppendTime(dst, d.Int())
+		return pgtime.AppendTime(dst, d.Int())
 	case KindString, KindJSON:
 		return append(dst, d.Str()...)
 	case KindBytes:
@@ -54,7 +55,7 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 	case KindNumeric:
 		return pgnumeric.Append(dst, d.Numeric())
 	case KindInterval:
-		return AppendInterval(dst, d.Interval(), env.orDefault().IntervalISO)
+		return pgtime.AppendInterval(dst, d.Interval(), env.orDefault().IntervalISO)
 	case KindArray:
 		if oid == OIDInt2Vector || oid == OIDOIDVector {
 			return appendVector(dst, d.Array())
@@ -118,22 +119,22 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 		}
 		return NewUUID(v), nil
 	case OIDTimestamp:
-		v, err := ParseTimestamp(s, typmod, env)
+		v, err := pgtime.ParseTimestamp(s, typmod, env.Time())
 		return NewTimestamp(v), err
 	case OIDTimestampTZ:
-		v, err := ParseTimestampTZ(s, typmod, env)
+		v, err := pgtime.ParseTimestampTZ(s, typmod, env.Time())
 		return NewTimestamp(v), err
 	case OIDDate:
-		v, err := ParseDate(s, env)
+		v, err := pgtime.ParseDate(s, env.Time())
 		return NewDate(v), err
 	case OIDTime:
-		v, err := ParseTime(s, typmod, env)
+		v, err := pgtime.ParseTime(s, typmod, env.Time())
 		return NewTime(v), err
 	case OIDTimeTZ:
-		v, err := ParseTimeTZ(s, typmod, env)
+		v, err := pgtime.ParseTimeTZ(s, typmod, env.Time())
 		return NewTime(v), err
 	case OIDInterval:
-		v, err := ParseInterval(s, typmod, env)
+		v, err := pgtime.ParseInterval(s, typmod)
 		if err != nil {
 			return Null, err
 		}
@@ -271,14 +272,14 @@ func ApplyTypmod(oid OID, typmod int32, explicit bool, d Datum) (Datum, error) {
 		}
 		return NewNumeric(v), nil
 	case OIDTimestamp, OIDTimestampTZ:
-		return NewTimestamp(RoundTimestamp(d.Int(), typmod)), nil
+		return NewTimestamp(pgtime.RoundTimestamp(d.Int(), typmod)), nil
 	case OIDTime:
-		return NewTime(RoundTime(d.Int(), typmod)), nil
+		return NewTime(pgtime.RoundTime(d.Int(), typmod)), nil
 	case OIDTimeTZ:
-		us, east := UnpackTimeTZ(d.Int())
-		return NewTime(PackTimeTZ(RoundTime(us, typmod), east)), nil
+		us, east := pgtime.UnpackTimeTZ(d.Int())
+		return NewTime(pgtime.PackTimeTZ(pgtime.RoundTime(us, typmod), east)), nil
 	case OIDInterval:
-		v, err := ApplyIntervalTypmod(d.Interval(), typmod)
+		v, err := pgtime.ApplyIntervalTypmod(d.Interval(), typmod)
 		if err != nil {
 			return Null, err
 		}

@@ -7,18 +7,17 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
 // Type modifiers are encoded as in pg_attribute.atttypmod: length+4 for varchar and bpchar,
 // (precision<<16 | scale)+4 for numeric, the precision for times, the length for bit.
 
 const (
-	maxCharLen        = 10485760 // MaxAttrSize in PostgreSQL
-	maxNumericPrec    = 1000
-	minNumericScale   = -1000
-	typmodHeader      = 4
-	maxTimePrecision  = 6
-	intervalFullRange = 0x7FFF
+	maxCharLen      = 10485760 // MaxAttrSize in PostgreSQL
+	maxNumericPrec  = 1000
+	minNumericScale = -1000
+	typmodHeader    = 4
 )
 
 // EncodeTypmod turns the modifiers in parentheses after a type name into a typmod. Without
@@ -68,20 +67,9 @@ func EncodeTypmod(oid OID, mods []int32) (int32, error) {
 			return 0, pgerror.New(pgerrcode.InvalidParameterValue, "%s(%d)%s precision must not be negative",
 				timeTypmodName(oid), mods[0], timeTypmodTail(oid))
 		}
-		return min(mods[0], maxTimePrecision), nil
+		return min(mods[0], pgtime.MaxPrecision), nil
 	case OIDInterval:
-		// The grammar hands over (range) or (range, precision), the range in PostgreSQL's bit mask.
-		rng, prec := mods[0], int32(0xFFFF)
-		if len(mods) > 1 {
-			prec = min(mods[1], maxTimePrecision)
-			if prec < 0 {
-				return 0, pgerror.New(pgerrcode.InvalidParameterValue, "INTERVAL(%d) precision must not be negative", mods[1])
-			}
-		}
-		if rng == intervalFullRange && prec == 0xFFFF {
-			return -1, nil
-		}
-		return rng<<16 | prec, nil
+		return pgtime.EncodeIntervalTypmod(mods)
 	}
 	return 0, pgerror.New(pgerrcode.SyntaxError, "type modifier is not allowed for type \"%s\"", TypeName(oid))
 }
@@ -152,23 +140,7 @@ func FormatTypmod(oid OID, typmod int32) string {
 	case OIDTime, OIDTimeTZ, OIDTimestamp, OIDTimestampTZ, OIDBit, OIDVarBit:
 		return "(" + strconv.Itoa(int(typmod)) + ")"
 	case OIDInterval:
-		return formatIntervalTypmod(typmod)
+		return pgtime.FormatIntervalTypmod(typmod)
 	}
 	return ""
-}
-
-// intervalRanges maps PostgreSQL's field masks (bits numbered as in datetime.h) to their spelling.
-var intervalRanges = map[int32]string{
-	1 << 2: " year", 1 << 1: " month", 1 << 3: " day", 1 << 10: " hour", 1 << 11: " minute", 1 << 12: " second",
-	1<<2 | 1<<1: " year to month", 1<<3 | 1<<10: " day to hour", 1<<3 | 1<<10 | 1<<11: " day to minute",
-	1<<3 | 1<<10 | 1<<11 | 1<<12: " day to second", 1<<10 | 1<<11: " hour to minute",
-	1<<10 | 1<<11 | 1<<12: " hour to second", 1<<11 | 1<<12: " minute to second",
-}
-
-func formatIntervalTypmod(typmod int32) string {
-	s := intervalRanges[typmod>>16&0x7FFF]
-	if prec := typmod & 0xFFFF; prec != 0xFFFF {
-		s += fmt.Sprintf("(%d)", prec)
-	}
-	return s
 }

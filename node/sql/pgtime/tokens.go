@@ -1,4 +1,4 @@
-package types
+package pgtime
 
 // The parsing of dates, times and intervals below follows PostgreSQL's datetime.c (ParseDateTime,
 // DecodeDateTime, DecodeInterval and what they call) function by function, because clients

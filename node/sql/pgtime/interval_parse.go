@@ -1,24 +1,13 @@
-package types
+package pgtime
 
 import (
 	"errors"
 	"math"
-	"strconv"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
-)
-
-// Field masks of an interval's typmod: INTERVAL '..' DAY TO SECOND.
-const (
-	rangeMonth  = 1 << 1
-	rangeYear   = 1 << 2
-	rangeDay    = 1 << 3
-	rangeHour   = 1 << 10
-	rangeMinute = 1 << 11
-	rangeSecond = 1 << 12
 )
 
 type intervalDecoder struct {
@@ -28,7 +17,7 @@ type intervalDecoder struct {
 }
 
 // ParseInterval reads an interval in PostgreSQL's, SQL's or ISO 8601's format.
-func ParseInterval(s string, typmod int32, _ *Env) (Interval, error) {
+func ParseInterval(s string, typmod int32) (Interval, error) {
 	rng := int32(intervalFullRange)
 	if typmod >= 0 {
 		rng = typmod >> 16 & intervalFullRange
@@ -45,7 +34,7 @@ func ParseInterval(s string, typmod int32, _ *Env) (Interval, error) {
 	}
 	if err != nil {
 		if errors.Is(err, errFieldOverflow) {
-			err = errIntervalRange
+			err = errIntervalOverflow
 		}
 		return Interval{}, dtError(err, "interval", s)
 	}
@@ -115,7 +104,7 @@ func (d *intervalDecoder) fracDays(f float64, unit int64) {
 	f *= float64(unit)
 	days := int64(f)
 	d.addDays(days)
-	d.fracMicros(f-float64(days), usPerDay)
+	d.fracMicros(f-float64(days), MicrosPerDay)
 }
 
 func (d *intervalDecoder) fracYears(f float64, unit int64) {
@@ -134,23 +123,23 @@ func (d *intervalDecoder) add(unit int, v int64, f float64) uint32 {
 		d.fracMicros(f, 1000)
 		return bit(tcMilli)
 	case dtSecond:
-		d.addMicros(v, usPerSecond)
-		d.fracMicros(f, usPerSecond)
+		d.addMicros(v, MicrosPerSecond)
+		d.fracMicros(f, MicrosPerSecond)
 		if f != 0 {
 			return maskAllSecs
 		}
 		return bit(tcSecond)
 	case dtMinute:
-		d.addMicros(v, usPerMinute)
-		d.fracMicros(f, usPerMinute)
+		d.addMicros(v, MicrosPerMinute)
+		d.fracMicros(f, MicrosPerMinute)
 		return bit(tcMinute)
 	case dtHour:
-		d.addMicros(v, usPerHour)
-		d.fracMicros(f, usPerHour)
+		d.addMicros(v, MicrosPerHour)
+		d.fracMicros(f, MicrosPerHour)
 		return bit(tcHour)
 	case dtDay:
 		d.addDays(v)
-		d.fracMicros(f, usPerDay)
+		d.fracMicros(f, MicrosPerDay)
 		return bit(tcDay)
 	case dtWeek:
 		if v > math.MaxInt32 || v < math.MinInt32 {
@@ -292,7 +281,7 @@ func (d *intervalDecoder) value(s string, unit int) (mask uint32, next int, err 
 		return 0, 0, errBadFormat
 	}
 	mask = d.add(unit, v, f)
-	if unit == dtHour { // "1 02:03" style: what stands before hours is days
+	if unit == dtHour { // "1 02:03" style: what comes before hours is days
 		return mask, dtDay, d.err
 	}
 	return mask, unit, d.err
@@ -319,10 +308,10 @@ func decodeIntervalTime(s string, rng int32) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if h < 0 || m < 0 || m > 59 || sec < 0 || sec > 60 || us < 0 || us > usPerSecond || h > math.MaxInt64/usPerHour {
+	if h < 0 || m < 0 || m > 59 || sec < 0 || sec > 60 || us < 0 || us > MicrosPerSecond || h > math.MaxInt64/MicrosPerHour {
 		return 0, errFieldOverflow
 	}
-	total := h*usPerHour + (m*usPerMinute + sec*usPerSecond + us)
+	total := h*MicrosPerHour + (m*MicrosPerMinute + sec*MicrosPerSecond + us)
 	if total < 0 {
 		return 0, errFieldOverflow
 	}
@@ -355,7 +344,7 @@ func (d *intervalDecoder) decodeISOAlternative(s string) error {
 
 // decodeISO reads P1Y2M3DT4H5M6.7S and P2W.
 func (d *intervalDecoder) decodeISO(s string) error {
-	s = trimSpaces(s)
+	s = strings.Trim(s, " \t\n\v\f\r")
 	if len(s) < 2 || s[0] != 'P' {
 		return errBadFormat
 	}
@@ -412,127 +401,4 @@ func (d *intervalDecoder) decodeISO(s string) error {
 		return errBadFormat
 	}
 	return nil
-}
-
-// ApplyIntervalTypmod drops the fields below a declared range and rounds the seconds.
-func ApplyIntervalTypmod(v Interval, typmod int32) (Interval, error) {
-	if typmod < 0 {
-		return v, nil
-	}
-	switch rng := typmod >> 16 & intervalFullRange; {
-	case rng == intervalFullRange:
-	case rng == rangeYear:
-		v.Months, v.Days, v.Micros = v.Months/12*12, 0, 0
-	case rng == rangeMonth || rng == rangeYear|rangeMonth:
-		v.Days, v.Micros = 0, 0
-	case rng == rangeDay:
-		v.Micros = 0
-	case rng == rangeHour || rng == rangeDay|rangeHour:
-		v.Micros = v.Micros / usPerHour * usPerHour
-	case rng == rangeMinute || rng == rangeDay|rangeHour|rangeMinute || rng == rangeHour|rangeMinute:
-		v.Micros = v.Micros / usPerMinute * usPerMinute
-	}
-	if prec := typmod & 0xFFFF; prec != 0xFFFF {
-		v.Micros = roundMicros(v.Micros, prec)
-	}
-	return v, nil
-}
-
-// AppendInterval prints an interval in style postgres, or iso_8601.
-func AppendInterval(dst []byte, v Interval, iso bool) []byte {
-	if iso {
-		return appendIntervalISO(dst, v)
-	}
-	zero, before := true, false
-	part := func(n int64, unit string) {
-		if n == 0 {
-			return
-		}
-		if !zero {
-			dst = append(dst, ' ')
-		}
-		if before && n > 0 {
-			dst = append(dst, '+')
-		}
-		dst = strconv.AppendInt(dst, n, 10)
-		dst = append(dst, ' ')
-		dst = append(dst, unit...)
-		if n != 1 {
-			dst = append(dst, 's')
-		}
-		before = n < 0
-		zero = false
-	}
-	part(int64(v.Months/12), "year")
-	part(int64(v.Months%12), "mon")
-	part(int64(v.Days), "day")
-	if !zero && v.Micros == 0 {
-		return dst
-	}
-	if !zero {
-		dst = append(dst, ' ')
-	}
-	us := uint64(v.Micros)
-	if v.Micros < 0 {
-		dst = append(dst, '-')
-		us = -us
-	} else if before {
-		dst = append(dst, '+')
-	}
-	dst = appendPadded(dst, int64(us/uint64(usPerHour)), 2)
-	dst = append(dst, ':')
-	dst = appendPadded(dst, int64(us/uint64(usPerMinute)%60), 2)
-	dst = append(dst, ':')
-	dst = appendPadded(dst, int64(us/uint64(usPerSecond)%60), 2)
-	return appendMicros(dst, int64(us%uint64(usPerSecond)))
-}
-
-func appendIntervalISO(dst []byte, v Interval) []byte {
-	if v == (Interval{}) {
-		return append(dst, "PT0S"...)
-	}
-	part := func(n int64, unit byte) {
-		if n != 0 {
-			dst = append(strconv.AppendInt(dst, n, 10), unit)
-		}
-	}
-	dst = append(dst, 'P')
-	part(int64(v.Months/12), 'Y')
-	part(int64(v.Months%12), 'M')
-	part(int64(v.Days), 'D')
-	if v.Micros == 0 {
-		return dst
-	}
-	dst = append(dst, 'T')
-	part(v.Micros/usPerHour, 'H')
-	part(v.Micros/usPerMinute%60, 'M')
-	if s := v.Micros % usPerMinute; s != 0 {
-		if s < 0 {
-			dst = append(dst, '-')
-			s = -s
-		}
-		dst = strconv.AppendInt(dst, s/usPerSecond, 10)
-		dst = append(appendMicros(dst, s%usPerSecond), 'S')
-	}
-	return dst
-}
-
-// IntervalSpan is the interval as days and microseconds with months of 30 days and days of
-// 24 hours: what intervals are compared by. 0 <= micros < one day.
-func IntervalSpan(v Interval) (days, micros int64) {
-	d := floorDiv(v.Micros, usPerDay)
-	return int64(v.Months)*30 + int64(v.Days) + d, v.Micros - d*usPerDay
-}
-
-// CompareInterval orders intervals: 1 month equals 30 days.
-func CompareInterval(a, b Interval) int {
-	ad, au := IntervalSpan(a)
-	bd, bu := IntervalSpan(b)
-	switch {
-	case ad < bd || ad == bd && au < bu:
-		return -1
-	case ad == bd && au == bu:
-		return 0
-	}
-	return 1
 }

@@ -1,4 +1,4 @@
-package types
+package pgtime
 
 import (
 	_ "embed"
@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	_ "time/tzdata" // sessions set TimeZone on machines that have no zone files
 
 	"github.com/jackc/pgerrcode"
 
@@ -50,13 +51,6 @@ var zoneAbbrevs = sync.OnceValue(func() map[string]zoneAbbrev {
 	return m
 })
 
-// ZoneAbbrev is an abbreviation and what it stands for, for pg_timezone_abbrevs.
-type ZoneAbbrev struct {
-	Abbrev string
-	Offset int // seconds east
-	DST    bool
-}
-
 var zones sync.Map // proper name -> *time.Location
 
 // lookupZoneName finds a zone by its full name, in any case.
@@ -93,7 +87,7 @@ func (z Zone) ToUTC(local int64) int64 {
 	if z.abbrev == "" || !TimestampFinite(ts) {
 		return ts
 	}
-	return local - int64(z.Offset(ts))*usPerSecond
+	return local - int64(z.Offset(ts))*MicrosPerSecond
 }
 
 // ToLocal turns a timestamptz into a local timestamp of the zone.
@@ -101,7 +95,7 @@ func (z Zone) ToLocal(ts int64) int64 {
 	if !TimestampFinite(ts) {
 		return ts
 	}
-	return ts + int64(z.Offset(ts))*usPerSecond
+	return ts + int64(z.Offset(ts))*MicrosPerSecond
 }
 
 // Offset is the number of seconds east of UTC at ts, which is finite.
@@ -164,18 +158,6 @@ func LoadZone(name string) (Zone, error) {
 	return Zone{}, pgerror.New(pgerrcode.InvalidParameterValue, "time zone \"%s\" not recognized", name)
 }
 
-// ParseNumericZone reads +2, -03:30 or +0530, where east is positive; false where s has no sign.
-func ParseNumericZone(s string) (Zone, bool, error) {
-	if s == "" || s[0] != '+' && s[0] != '-' {
-		return Zone{}, false, nil
-	}
-	off, err := decodeOffset(s)
-	if err != nil {
-		return Zone{}, true, dtError(err, "time zone", s)
-	}
-	return Zone{Location: time.FixedZone("", off)}, true, nil
-}
-
 // posixZone reads NAME[+-]hh[:mm[:ss]], NAME letters or <...>; the sign counts west.
 func posixZone(s string) (*time.Location, bool) {
 	rest := s
@@ -215,4 +197,21 @@ func posixZone(s string) (*time.Location, bool) {
 		unit /= 60
 	}
 	return time.FixedZone(s, sign*total), true
+}
+
+// ParseZone is PostgreSQL's parse_sane_timezone. It is LoadZone, except that a number such as +2
+// or -03:30 counts east.
+func ParseZone(s string) (Zone, error) {
+	if s != "" && s[0] >= '0' && s[0] <= '9' {
+		return Zone{}, pgerror.New(pgerrcode.InvalidParameterValue, "invalid input syntax for type %s: \"%s\"", "numeric time zone", s).
+			WithHint("Numeric time zones must have \"-\" or \"+\" as first character.")
+	}
+	if s == "" || s[0] != '+' && s[0] != '-' {
+		return LoadZone(s)
+	}
+	off, err := decodeOffset(s)
+	if err != nil {
+		return Zone{}, dtError(err, "time zone", s)
+	}
+	return Zone{Location: time.FixedZone("", off)}, nil
 }

@@ -1,4 +1,4 @@
-package types
+package pgtime
 
 import (
 	"errors"
@@ -9,11 +9,11 @@ import (
 
 // Why a date or time could not be read; turned into a SQLSTATE by dtError.
 var (
-	errBadFormat       = errors.New("bad format")
-	errFieldOverflow   = errors.New("field overflow")
-	errMDFieldOverflow = errors.New("month or day overflow")
-	errIntervalRange   = errors.New("interval overflow")
-	errTZRange         = errors.New("time zone displacement overflow")
+	errBadFormat        = errors.New("bad format")
+	errFieldOverflow    = errors.New("field overflow")
+	errMDFieldOverflow  = errors.New("month or day overflow")
+	errIntervalOverflow = errors.New("interval overflow")
+	errTZRange          = errors.New("time zone displacement overflow")
 )
 
 type errBadZone string
@@ -22,9 +22,8 @@ func (e errBadZone) Error() string { return string(e) }
 
 // dtDecoder is the state of reading one date, time or timestamp.
 type dtDecoder struct {
-	env     *Env
-	needTZ  bool // a zone may be given (timestamptz and, ignored, the others)
-	Civil        // what was read; Offset is valid when zoneSet
+	env     Env
+	Civil   // what was read; Offset is valid if mask has tcTZ
 	doy     int64
 	bc      bool
 	twoDig  bool
@@ -35,7 +34,6 @@ type dtDecoder struct {
 	mask    uint32
 	zone    *Zone // a named zone, to be applied at the end
 	isDST   bool
-	now     int64 // micros of "now", when dtype is dtNow
 }
 
 // strtol reads leading digits (with sign) as C does.
@@ -135,9 +133,9 @@ func (d *dtDecoder) run(fields []dtField) error {
 }
 
 func (d *dtDecoder) timeValid() bool {
-	return !(d.Hour < 0 || d.Minute < 0 || d.Minute > 59 || d.Second < 0 || d.Second > 60 || d.Micros < 0 || d.Micros > usPerSecond ||
+	return !(d.Hour < 0 || d.Minute < 0 || d.Minute > 59 || d.Second < 0 || d.Second > 60 || d.Micros < 0 || d.Micros > MicrosPerSecond ||
 		d.Hour > 24 || d.Hour == 24 && (d.Minute > 0 || d.Second > 0 || d.Micros > 0) ||
-		d.Hour*usPerHour+d.Minute*usPerMinute+d.Second*usPerSecond+d.Micros > usPerDay)
+		d.Hour*MicrosPerHour+d.Minute*MicrosPerMinute+d.Second*MicrosPerSecond+d.Micros > MicrosPerDay)
 }
 
 // dateField handles what looks like a date, but may be hhmmss-zz or a zone's name.
@@ -184,7 +182,7 @@ func (d *dtDecoder) dateField(s string, ptype *int) (uint32, error) {
 }
 
 func (d *dtDecoder) setJulian(v int64) {
-	d.Year, d.Month, d.Day = civilFromDays(v - epochJulian)
+	d.Year, d.Month, d.Day = CivilFromDays(v - EpochJulian)
 	d.julian = true
 }
 
@@ -227,7 +225,7 @@ func decodeOffset(s string) (int, error) {
 // timeField reads hh:mm[:ss[.fff]] or mm:ss.fff (DecodeTime).
 func (d *dtDecoder) timeField(s string) (err error) {
 	d.Hour, d.Minute, d.Second, d.Micros, err = decodeTime(s, 0)
-	if err == nil && (d.Hour < 0 || d.Minute < 0 || d.Minute > 59 || d.Second < 0 || d.Second > 60 || d.Micros > usPerSecond) {
+	if err == nil && (d.Hour < 0 || d.Minute < 0 || d.Minute > 59 || d.Second < 0 || d.Second > 60 || d.Micros > MicrosPerSecond) {
 		err = errFieldOverflow
 	}
 	return err
@@ -297,8 +295,8 @@ func (d *dtDecoder) numberField(s string, ptype *int) (uint32, error) {
 			if !ok {
 				return 0, errBadFormat
 			}
-			us := int64(f * float64(usPerDay))
-			d.Hour, d.Minute, d.Second, d.Micros = us/usPerHour, us/usPerMinute%60, us/usPerSecond%60, us%usPerSecond
+			us := int64(f * float64(MicrosPerDay))
+			d.Hour, d.Minute, d.Second, d.Micros = us/MicrosPerHour, us/MicrosPerMinute%60, us/MicrosPerSecond%60, us%MicrosPerSecond
 			return maskDate | maskTime, nil
 		case dtTimeUnit:
 			tmask, err := d.concatenated(s, d.mask|maskDate)
@@ -476,109 +474,6 @@ func (d *dtDecoder) concatenated(s string, fmask uint32) (uint32, error) {
 	return 0, errBadFormat
 }
 
-// word handles month names, zones and special words.
-func (d *dtDecoder) word(fields []dtField, i int, ptype *int) (tmask uint32, skip bool, err error) {
-	s := fields[i].text
-	t, off, dyn := lookupAbbrev(s)
-	if t.class == tcUnknown {
-		t = lookupToken(dateTokens, s)
-	}
-	tmask = bit(t.class)
-	switch t.class {
-	case tcIgnore:
-		return 0, true, nil
-	case tcReserved:
-		return d.reserved(t.val)
-	case tcMonth:
-		// A number before may have been the day after all: "5 Jan 2020".
-		if d.mask&bit(tcMonth) != 0 && !d.textMon && d.mask&bit(tcDay) == 0 && d.Month >= 1 && d.Month <= 31 {
-			d.Day = d.Month
-			tmask = bit(tcDay)
-		}
-		d.textMon = true
-		d.Month = int64(t.val)
-	case tcDTZMod:
-		tmask |= bit(tcDTZ)
-		d.isDST = true
-		d.Offset += t.val
-	case tcTZ, tcDTZ:
-		tmask |= bit(tcTZ)
-		d.Offset = off
-	case tcDynTZ:
-		tmask |= bit(tcTZ)
-		d.zone = dyn
-	case tcAMPM:
-		d.mer = t.val
-	case tcADBC:
-		d.bc = t.val == dtBC
-	case tcDOW:
-	case tcUnits:
-		tmask = 0
-		if *ptype != 0 {
-			return 0, false, errBadFormat
-		}
-		*ptype = t.val
-	case tcISOTime:
-		tmask = 0
-		if d.mask&maskDate != maskDate || i+1 >= len(fields) ||
-			fields[i+1].typ != ftNumber && fields[i+1].typ != ftTime && fields[i+1].typ != ftDate {
-			return 0, false, errBadFormat
-		}
-		*ptype = t.val
-	default:
-		loc, ok := lookupZoneName(s)
-		if !ok {
-			return 0, false, errBadFormat
-		}
-		d.zone = &Zone{Location: loc}
-		tmask = bit(tcTZ)
-	}
-	return tmask, false, nil
-}
-
-func lookupAbbrev(s string) (token, int, *Zone) {
-	a, ok := zoneAbbrevs()[s]
-	if !ok {
-		return token{}, 0, nil
-	}
-	if a.zone != "" {
-		if loc, ok := lookupZoneName(a.zone); ok {
-			return token{class: tcDynTZ}, 0, &Zone{Location: loc, abbrev: strings.ToUpper(s)}
-		}
-		return token{}, 0, nil
-	}
-	if a.dst {
-		return token{class: tcDTZ}, a.offset, nil
-	}
-	return token{class: tcTZ}, a.offset, nil
-}
-
-func (d *dtDecoder) reserved(val int) (tmask uint32, skip bool, err error) {
-	now := TimestampFromTime(d.env.now())
-	c := CivilTimestampTZ(now, d.env.location())
-	switch val {
-	case dtNow:
-		d.Civil = c
-		return maskDate | maskTime | bit(tcTZ), false, nil
-	case dtToday, dtTomorrow, dtYesterday:
-		days := daysFromCivil(c.Year, c.Month, c.Day)
-		switch val {
-		case dtTomorrow:
-			days++
-		case dtYesterday:
-			days--
-		}
-		d.Year, d.Month, d.Day = civilFromDays(days)
-		d.julian = true // the year is what it is
-		return maskDate, false, nil
-	case dtZulu:
-		d.Hour, d.Minute, d.Second, d.Offset = 0, 0, 0, 0
-		return maskTime | bit(tcTZ), false, nil
-	}
-	d.dtype = val
-	return maskDate | maskTime | bit(tcTZ), false, nil
-}
-
 // validateDate adjusts and checks year, month and day (ValidateDate).
 func (d *dtDecoder) validateDate() error {
 	if d.dtype != dtDate {
@@ -605,7 +500,7 @@ func (d *dtDecoder) validateDate() error {
 		}
 	}
 	if d.mask&bit(tcDOY) != 0 {
-		d.Year, d.Month, d.Day = civilFromDays(daysFromCivil(d.Year, 1, 1) + d.doy - 1)
+		d.Year, d.Month, d.Day = CivilFromDays(DaysFromCivil(d.Year, 1, 1) + d.doy - 1)
 	}
 	if d.mask&bit(tcMonth) != 0 && (d.Month < 1 || d.Month > 12) {
 		return errMDFieldOverflow
@@ -613,20 +508,20 @@ func (d *dtDecoder) validateDate() error {
 	if d.mask&bit(tcDay) != 0 && (d.Day < 1 || d.Day > 31) {
 		return errMDFieldOverflow
 	}
-	if d.mask&maskDate == maskDate && d.Day > daysInMonth(d.Year, d.Month) {
+	if d.mask&maskDate == maskDate && d.Day > DaysInMonth(d.Year, d.Month) {
 		return errFieldOverflow
 	}
 	return nil
 }
 
-// zoneOffset settles the offset of what was read: given, by a named zone, or the session's.
-// utc is the instant.
+// instant turns a local timestamp into a timestamptz: by the zone or the offset that was read, or
+// else by the session's zone.
 func (d *dtDecoder) instant(local int64) int64 {
 	switch {
 	case d.zone != nil:
 		return d.zone.ToUTC(local)
 	case d.mask&bit(tcTZ) != 0:
-		return local - int64(d.Offset)*usPerSecond
+		return local - int64(d.Offset)*MicrosPerSecond
 	}
 	return LocalToUTC(local, d.env.location())
 }
