@@ -8,7 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
-	"github.com/atolldb/atoll/node/store"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/node/wire"
 )
 
@@ -33,7 +33,7 @@ const (
 // ErrCorruptFindings marks bytes that are no findings.
 var ErrCorruptFindings = errors.New("host: corrupt encoding of findings")
 
-func encodeFindings(all []store.Finding) []byte {
+func encodeFindings(all []rebalance.Finding) []byte {
 	b := []byte{findingsVersion}
 	for _, f := range all[:min(len(all), maxFindings)] {
 		m := wire.AppendUint(nil, findingFieldRange, uint64(f.Range))
@@ -47,7 +47,7 @@ func encodeFindings(all []store.Finding) []byte {
 	return b
 }
 
-func decodeFindings(b []byte) ([]store.Finding, error) {
+func decodeFindings(b []byte) ([]rebalance.Finding, error) {
 	return decodeList(b, findingsVersion, findingsField, maxFindings, ErrCorruptFindings, decodeFinding)
 }
 
@@ -70,7 +70,7 @@ func decodeList[T any](b []byte, version byte, field wire.Number, most int, corr
 	return out, err
 }
 
-func decodeFinding(b []byte) (f store.Finding, err error) {
+func decodeFinding(b []byte) (f rebalance.Finding, err error) {
 	err = wire.Fields(b, ErrCorruptFindings, func(n wire.Number, v uint64, data []byte) error {
 		switch n {
 		case findingFieldRange:
@@ -96,7 +96,7 @@ func (n *Node) onFindings(context.Context, keys.NodeID, []byte) ([]byte, error) 
 
 // Findings asks every live node what is not as it should be with the ranges that it leads. One that
 // does not answer in time, or has not learned to, is missing.
-func (n *Node) Findings(ctx context.Context) map[keys.NodeID][]store.Finding {
+func (n *Node) Findings(ctx context.Context) map[keys.NodeID][]rebalance.Finding {
 	return askLists(ctx, n, rpc.MethodFindings, n.Store.Findings(), decodeFindings)
 }
 

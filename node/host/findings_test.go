@@ -7,12 +7,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/atolldb/atoll/node/store"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/node/wire"
 )
 
 func TestFindingsOnTheWire(t *testing.T) {
-	want := []store.Finding{
+	want := []rebalance.Finding{
 		{Range: 2, Since: time.Unix(1700000000, 5), Stuck: true, Reason: "2 of 3 voters"},
 		{Range: 1 << 40, Since: time.Unix(0, 1), Reason: "node 3 (c) is being decommissioned"},
 	}
@@ -32,9 +32,9 @@ func TestFindingsOnTheWire(t *testing.T) {
 	require.Equal(t, want, got)
 
 	// What is too much is cut where it is sent.
-	many := make([]store.Finding, maxFindings+1)
+	many := make([]rebalance.Finding, maxFindings+1)
 	for i := range many {
-		many[i] = store.Finding{Range: 1, Since: time.Unix(0, 1), Reason: strings.Repeat("x", maxReason+1)}
+		many[i] = rebalance.Finding{Range: 1, Since: time.Unix(0, 1), Reason: strings.Repeat("x", maxReason+1)}
 	}
 	got, err = decodeFindings(encodeFindings(many))
 	require.NoError(t, err)
@@ -43,7 +43,7 @@ func TestFindingsOnTheWire(t *testing.T) {
 }
 
 func FuzzDecodeFindings(f *testing.F) {
-	f.Add(encodeFindings([]store.Finding{{Range: 2, Since: time.Unix(1, 0), Stuck: true, Reason: "why"}}))
+	f.Add(encodeFindings([]rebalance.Finding{{Range: 2, Since: time.Unix(1, 0), Stuck: true, Reason: "why"}}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		all, err := decodeFindings(b)
 		if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/session"
-	"github.com/atolldb/atoll/node/store"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology"
 	"github.com/atolldb/atoll/topology/allocator"
@@ -31,7 +31,7 @@ type placer struct {
 func (p *placer) Topology() (topology.Topology, error) { return topologyOf(p.n.Directory.All()) }
 
 func topologyOf(all []cluster.NodeInfo) (topology.Topology, error) {
-	places := store.Places(all)
+	places := rebalance.Places(all)
 	var nodes []topology.Node
 	for _, n := range all {
 		if n.State == cluster.Decommissioned {
@@ -118,13 +118,13 @@ func countChanges(out *session.PlacementPreview, c *fleet.Counts) {
 // fleetNodes are the nodes as the allocator sees them now.
 func (p *placer) fleetNodes() []allocator.Node {
 	all := p.n.Directory.All()
-	places := store.Places(all)
+	places := rebalance.Places(all)
 	var nodes []allocator.Node
 	for _, d := range all {
 		if d.State == cluster.Decommissioned {
 			continue
 		}
-		n := allocator.Node{ID: allocator.NodeID(d.ID), Locality: places[d.ID], Attributes: d.AttributeList(), Membership: store.Membership(d.State), For: longTime}
+		n := allocator.Node{ID: allocator.NodeID(d.ID), Locality: places[d.ID], Attributes: d.AttributeList(), Membership: rebalance.Membership(d.State), For: longTime}
 		if !p.info.live(d) {
 			n.Health = allocator.Silent
 		}

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/cluster"
-	"github.com/atolldb/atoll/node/store"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology/placement"
 )
@@ -22,7 +22,7 @@ func TestPoliciesOutliveEqualZoneNames(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, p.Check(top))
 		rule, out := p.Compile(top), map[int]placement.Zone{}
-		for id, at := range store.Places(nodes) {
+		for id, at := range rebalance.Places(nodes) {
 			z, ok := rule.Zone(at.Zone)
 			require.True(t, ok, "node %d in %v", id, at)
 			z.Locality.Zone = "" // only the name may change

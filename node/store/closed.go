@@ -48,8 +48,8 @@ func (s *Store) publishClosed() {
 
 // closeRanges is closedts.Publisher.Close for the ranges that this node leads.
 func (s *Store) closeRanges(fresh bool, target hlc.Timestamp, add func(keys.NodeID, closedts.Entry)) (any bool) {
-	rules := s.rules.Load()
-	if rules == nil || fresh && !rules.someFollowerReads() {
+	rules := s.planner.Rules()
+	if rules == nil || fresh && !rules.SomeFollowerReads() {
 		return false
 	}
 	for _, r := range s.all() {
@@ -58,7 +58,7 @@ func (s *Store) closeRanges(fresh bool, target hlc.Timestamp, add func(keys.Node
 			continue
 		}
 		d := rr.Desc()
-		if len(d.Replicas) < 2 || rules.followerReads(d.Start) != fresh {
+		if len(d.Replicas) < 2 || rules.FollowerReads(d.Start) != fresh {
 			continue
 		}
 		if _, leads := r.leads(); !leads {
@@ -99,7 +99,7 @@ func (s *Store) onClosed(_ context.Context, _ keys.NodeID, payload []byte) ([]by
 // worst, of ranges whose policies say follower_reads, or of the others. Those that it leads, and those
 // that nobody has promised anything for yet, don't count.
 func (s *Store) staleness(fresh bool) time.Duration {
-	rules := s.rules.Load()
+	rules := s.planner.Rules()
 	if rules == nil {
 		return 0
 	}
@@ -107,7 +107,7 @@ func (s *Store) staleness(fresh bool) time.Duration {
 	worst := time.Duration(0)
 	for _, r := range s.all() {
 		d := r.desc()
-		if d == nil || rules.followerReads(d.Start) != fresh {
+		if d == nil || rules.FollowerReads(d.Start) != fresh {
 			continue
 		}
 		if _, leads := r.leads(); leads {
@@ -122,6 +122,6 @@ func (s *Store) staleness(fresh bool) time.Duration {
 
 // FollowerReads reports whether the policy of a key says follower_reads.
 func (s *Store) FollowerReads(key keys.Key) bool {
-	rules := s.rules.Load()
-	return rules != nil && rules.followerReads(key)
+	rules := s.planner.Rules()
+	return rules != nil && rules.FollowerReads(key)
 }

@@ -44,7 +44,7 @@ func TestStalledDiskCostsTheLeases(t *testing.T) {
 		require.ErrorContains(t, err, "takes no lease")
 		_, leads = now.store.get(2).leads()
 		require.True(t, leads)
-		for _, n := range now.store.nodesView(now.store.rules.Load(), time.Now()).Nodes {
+		for _, n := range now.store.planner.NodesView(now.store.planner.Rules(), time.Now()).Nodes {
 			require.Equal(t, n.ID == allocator.NodeID(l.id), n.Membership == allocator.Draining, "it would get leases, for it has none")
 		}
 		l.stall(storage.Answering)

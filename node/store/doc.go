@@ -1,7 +1,8 @@
 // Package store holds all replicas of a node: it opens the engines, runs a raft group and a
 // replica.Replica for every range, routes requests to them, and does the work on ranges that
 // nobody asks for: splits by size, log truncation, repair. It schedules garbage collection
-// (package gc) and publishes closed timestamps (package closedts).
+// (package gc), publishes closed timestamps (package closedts), and moves replicas and leases as
+// package rebalance plans it.
 //
 // # Which replicas exist
 //

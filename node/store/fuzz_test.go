@@ -12,9 +12,6 @@ import (
 
 func FuzzDecode(f *testing.F) {
 	f.Add(encodeReplicaMsg(3, &kv.RangeDescriptor{RangeID: 7, Start: keys.Key("a"), End: keys.Key("z")}))
-	f.Add([]byte{recordVersion, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0, 2})
-	whole := status{said: true, counted: true, replicas: 3, leases: 2, receiving: 1, diskUsed: 5 << 30, diskFree: 7 << 30}
-	f.Add(whole.encode())
 	f.Add(encodeLowest(9))
 	f.Add(encodeFrozenMsg(3, 4, &raftcmd.FreezeTrigger{Attempt: raftcmd.ID{1}, Left: 2, LeftStart: keys.Key("a"), LeftGeneration: 5, Generation: 6}))
 	f.Add(encodeReplicaMsg(3, &kv.RangeDescriptor{RangeID: 7, Start: keys.Key("a"), End: keys.Key("z"), Replicas: []kv.ReplicaDescriptor{{Node: 1, Replica: 3, Type: kv.Witness}}}))
@@ -27,9 +24,6 @@ func FuzzDecode(f *testing.F) {
 			require.NoError(t, err)
 			require.Equal(t, id, again)
 			require.Equal(t, d.String(), d2.String())
-		}
-		if st := decodeStatus(b); st.counted {
-			require.Equal(t, st, decodeStatus(st.encode()))
 		}
 		if id, rep, t1, err := decodeFrozenMsg(b); err == nil {
 			id2, rep2, t2, err := decodeFrozenMsg(encodeFrozenMsg(id, rep, t1))

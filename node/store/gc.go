@@ -40,14 +40,3 @@ func (s *Store) gcRange(r *rep) gc.Range {
 			return err
 		}}
 }
-
-// oldestReads returns what the nodes that answered have said of their open transactions.
-func oldestReads(answers map[keys.NodeID]status) map[keys.NodeID]hlc.Timestamp {
-	out := make(map[keys.NodeID]hlc.Timestamp, len(answers))
-	for id, st := range answers {
-		if st.said {
-			out[id] = st.oldest
-		}
-	}
-	return out
-}

@@ -54,8 +54,8 @@ func TestBlankReplicaGoes(t *testing.T) {
 		d := l.get(2).desc().Clone()
 		id := d.NextReplicaID
 		require.NoError(t, l.createReplica(t.Context(), spare.id, id, &d))
-		st := spare.store.status()
-		require.Equal(t, 1, st.receiving)
+		st := plannerView{spare.store}.Status()
+		require.Equal(t, 1, st.Receiving)
 		c.eventually(2*time.Minute, func() bool { return len(spare.store.Ranges()) == 0 })
 		logs, err := spare.engines.Log.ListRaftLogs()
 		require.NoError(t, err)

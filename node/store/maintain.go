@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -12,7 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/storage"
-	"github.com/atolldb/atoll/topology/allocator"
+	"github.com/atolldb/atoll/node/store/rebalance"
 )
 
 const (
@@ -33,8 +32,8 @@ func (s *Store) maintain() {
 	tick := time.NewTimer(s.cfg.Interval)
 	defer tick.Stop()
 	slots := semaphore.NewWeighted(workers)
-	var lastFlush, lastAsk, lastPlan, lastLoad time.Time
-	var planned map[keys.RangeID]due
+	var lastFlush, lastAsk, lastLoad time.Time
+	var planned map[keys.RangeID]rebalance.Change
 	for {
 		select {
 		case <-s.ctx.Done():
@@ -43,18 +42,17 @@ func (s *Store) maintain() {
 		}
 		now := time.Now()
 		s.checkDisk()
-		s.trackHealth(now)
-		if now.Sub(lastAsk) > askEvery {
+		s.planner.TrackHealth(now)
+		if now.Sub(lastAsk) > rebalance.AskEvery {
 			lastAsk = now
 			s.spawnOnce(&s.asking, s.askNodes)
 		}
-		if now.Sub(lastLoad) >= loadEvery {
+		if now.Sub(lastLoad) >= rebalance.LoadEvery {
 			lastLoad = now
 			s.measureLoad(now)
 		}
-		if soon, fresh := s.planSoon.Swap(false), s.fresh.Swap(false); soon || fresh || now.Sub(lastPlan) > planEvery {
-			lastPlan = now
-			planned = s.plan(now, fresh)
+		if changes, due := s.planner.Plan(now); due {
+			planned = changes
 		}
 		var logBytes int64
 		again := s.cfg.Interval
@@ -86,7 +84,7 @@ const busyAgain = 20 * time.Millisecond
 
 // look decides what a range needs, from memory, and starts a worker. It returns the bytes
 // of a log that waits for a flush, and whether the range waits for a worker.
-func (s *Store) look(r *rep, now time.Time, slots *semaphore.Weighted, planned map[keys.RangeID]due) (logBytes int64, waits bool) {
+func (s *Store) look(r *rep, now time.Time, slots *semaphore.Weighted, planned map[keys.RangeID]rebalance.Change) (logBytes int64, waits bool) {
 	g := r.group.Load()
 	if g == nil || r.mergedAway.Load() {
 		return 0, false
@@ -200,7 +198,7 @@ func (s *Store) account(r *rep, streaks *map[string]failureStreak, name string, 
 
 // jobs returns what is due. It runs in the maintenance goroutine, and only while no job of
 // the range runs.
-func (s *Store) jobs(r *rep, now time.Time, planned map[keys.RangeID]due) []job {
+func (s *Store) jobs(r *rep, now time.Time, planned map[keys.RangeID]rebalance.Change) []job {
 	d := r.desc()
 	term, leads := r.leads()
 	if !leads || d == nil {
@@ -251,35 +249,13 @@ func (s *Store) jobs(r *rep, now time.Time, planned map[keys.RangeID]due) []job 
 		r.q.lastSize, r.q.sizeCommands = now, commands
 		jobs = append(jobs, job{"split by size", s.splitBySize})
 	}
-	if r.load.foreignPerSecond() > float64(s.cfg.MaxRangeBatches) && d.RangeID != keys.MetaRangeID && !s.full.Load() && now.Sub(r.q.lastLoad) > loadEvery {
+	if r.load.ForeignPerSecond() > float64(s.cfg.MaxRangeBatches) && d.RangeID != keys.MetaRangeID && !s.full.Load() && now.Sub(r.q.lastLoad) > rebalance.LoadEvery {
 		r.q.lastLoad = now
 		jobs = append(jobs, job{"split by load", s.splitByLoad})
 	}
 	jobs = append(jobs, s.mergeJobs(r, d, now)...)
 	s.finishSoon(r, now, commands)
 	return append(jobs, s.gcJobs(r, now, commands)...)
-}
-
-// placementJobs are what the allocator planned, and a split where the rule ends that a range follows.
-// What is urgent does not wait for the split, which needs other ranges. The rest comes after it, and
-// is planned anew if it was made: a copy of the whole range would be one of too much. While the disk
-// is nearly full there is no split. Changes go on: they write a few records here, and the allocator
-// makes copies only on disks with space, which is what helps.
-func (s *Store) placementJobs(r *rep, d *kv.RangeDescriptor, planned map[keys.RangeID]due) []job {
-	var jobs []job
-	if !s.full.Load() && s.spansPolicies(r, d) {
-		jobs = append(jobs, job{"split where another policy begins", s.splitByPolicy})
-	}
-	p, ok := planned[r.rangeID]
-	if !ok {
-		return jobs
-	}
-	delete(planned, r.rangeID) // once; what fails is planned anew
-	change := job{p.Kind.String(), s.carryOut(p)}
-	if p.Priority <= allocator.Leave {
-		return append([]job{change}, jobs...)
-	}
-	return append(jobs, change)
 }
 
 // followed reports whether the descriptor names what the raft configuration names. Both are
@@ -431,24 +407,6 @@ func (s *Store) startAgain(r *rep) error {
 		return s.startEmpty(rec)
 	}
 	_, err := s.start(rec)
-	return err
-}
-
-// splitBySize splits a range that has grown too large in its middle.
-func (s *Store) splitBySize(ctx context.Context, r *rep) error {
-	_, bytes := r.info()
-	if bytes < s.cfg.MaxRangeBytes {
-		return nil
-	}
-	at, err := s.middle(r.desc())
-	if err != nil || at == nil {
-		return err
-	}
-	why := fmt.Sprintf("it had %d bytes, and %d are the bound", bytes, s.cfg.MaxRangeBytes)
-	_, err = s.splitAt(ctx, r.replica.Load(), &kv.AdminSplitRequest{SplitKey: at}, why)
-	if err == nil {
-		s.logger.Info("split a range by size", "range", r.rangeID, "bytes", bytes, "at", at.String())
-	}
 	return err
 }
 

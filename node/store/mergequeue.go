@@ -117,7 +117,7 @@ func (s *Store) next(d *kv.RangeDescriptor, now time.Time) *rep {
 // a merge.
 func (s *Store) cold(r *rep, d *kv.RangeDescriptor, now time.Time) bool {
 	q := &r.q
-	if q.coldSince.IsZero() || q.coldGeneration != d.Generation || r.load.batchesPerSecond() > float64(s.cfg.MaxRangeBatches)/quietPart/2 {
+	if q.coldSince.IsZero() || q.coldGeneration != d.Generation || r.load.BatchesPerSecond() > float64(s.cfg.MaxRangeBatches)/quietPart/2 {
 		q.coldSince, q.coldGeneration = now, d.Generation
 	}
 	return now.Sub(q.coldSince) >= s.cfg.MergeAfter
@@ -125,11 +125,11 @@ func (s *Store) cold(r *rep, d *kv.RangeDescriptor, now time.Time) bool {
 
 // sameRule reports whether one rule holds for all of two ranges.
 func (s *Store) sameRule(l, r *kv.RangeDescriptor) bool {
-	rs := s.rules.Load()
+	rs := s.planner.Rules()
 	if rs == nil {
 		return false // not known yet
 	}
-	m := rs.policies
+	m := rs.Policies()
 	return m == nil || m.Rule(l.Start) == m.Rule(r.Start) && len(m.Boundaries(l.Start, r.End)) == 0
 }
 

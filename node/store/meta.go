@@ -25,7 +25,7 @@ func (s *Store) handle() {
 	n.Handle(rpc.MethodReplicaFrozen, s.onFrozen)
 	n.Handle(rpc.MethodReplicaApplied, s.onApplied)
 	n.Handle(rpc.MethodKVRangeLookup, s.onMetaDesc)
-	n.Handle(rpc.MethodStatus, s.onStatus)
+	n.Handle(rpc.MethodStatus, s.planner.OnStatus)
 	n.Handle(rpc.MethodReplicaClosed, s.onClosed)
 	n.Handle(rpc.MethodReplicaTail, s.onTail)
 }

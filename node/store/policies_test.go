@@ -11,6 +11,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology/placement"
 )
@@ -310,7 +311,7 @@ func TestSilentNonVotersHoldUpNoRepair(t *testing.T) {
 		m := c.compile([]string{strings.Replace(readInD, "near", "all", 1)})
 		c.setRules(m)
 		require.NoError(t, client.put(t.Context(), tkey(0), "x"))
-		for i := 1; i <= 3*copies; i++ { // more for each leaseholder than may be on their way
+		for i := 1; i <= 3*rebalance.MaxCopies; i++ { // more for each leaseholder than may be on their way
 			require.NoError(t, client.splitAt(t.Context(), tkey(80-i)))
 		}
 		c.obeyed(5*time.Minute, m)

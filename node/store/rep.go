@@ -21,6 +21,7 @@ import (
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store/closedts"
 	"github.com/atolldb/atoll/node/store/gc"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/policies"
 )
 
@@ -85,7 +86,7 @@ type rep struct {
 	cutShort         atomic.Bool  // this witness had to drop too much of its log, and says so until it is repaired
 	atRisk           atomic.Bool  // a witness had to drop what only one failure domain has (S22)
 	size             atomic.Int64 // as last measured
-	load             load
+	load             rebalance.Load
 	hotSpotWarned    time.Time        // when a hot spot was mentioned; the range's running job owns it
 	leaseAsked       time.Time        // when the next range's lease was asked for; as hotSpotWarned
 	wantedAt         atomic.Int64     // when the boundary at its start was still needed, Unix nanoseconds
@@ -101,6 +102,11 @@ type rep struct {
 
 // noteGone remembers that a member's node has removed it for good. It can't come back under its ID.
 func (r *rep) noteGone(id keys.ReplicaID) { r.gone.Store(id, true) }
+
+func (r *rep) isGone(id keys.ReplicaID) bool {
+	_, gone := r.gone.Load(id)
+	return gone
+}
 
 var (
 	_ replica.Group = (*rep)(nil)
@@ -431,7 +437,7 @@ func dataStart(d *kv.RangeDescriptor) keys.Key {
 func (s *Store) Info(rr *replica.Replica) (applied uint64, bytes, batchesPerSecond int64) {
 	if r := s.get(rr.RangeID()); r != nil {
 		applied, bytes = r.info()
-		batchesPerSecond = int64(math.Round(r.load.batchesPerSecond()))
+		batchesPerSecond = int64(math.Round(r.load.BatchesPerSecond()))
 	}
 	return applied, bytes, batchesPerSecond
 }

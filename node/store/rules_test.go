@@ -11,6 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/cluster"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology"
 	"github.com/atolldb/atoll/topology/allocator"
@@ -27,7 +28,7 @@ type bound struct {
 func (c *testCluster) compile(texts []string, bounds ...bound) *policies.Map {
 	c.t.Helper()
 	var nodes []topology.Node
-	for id, l := range Places(c.nodes[0].dir.All()) {
+	for id, l := range rebalance.Places(c.nodes[0].dir.All()) {
 		nodes = append(nodes, topology.Node{ID: int32(id), Name: fmt.Sprintf("n%d", id), Locality: l})
 	}
 	top, err := topology.FromNodes(nodes...)
@@ -74,7 +75,7 @@ func TestBoundariesAreSearchedOnce(t *testing.T) {
 	require.NoError(t, err)
 	texts := []string{"{name: one, survive: zone}", "{name: other, survive: node}"}
 	m := compile(t, top, texts, bound{10, 20, "other"})
-	s, r := &Store{}, &rep{}
+	s, r := &Store{planner: rebalance.New(rebalance.Config{AwaitRules: true})}, &rep{}
 	whole := &kv.RangeDescriptor{RangeID: 2, Start: tkey(0), End: tkey(100)}
 	right := &kv.RangeDescriptor{RangeID: 3, Start: tkey(10), End: tkey(20)}
 	require.False(t, s.spansPolicies(r, whole), "no rules are known")
@@ -85,7 +86,7 @@ func TestBoundariesAreSearchedOnce(t *testing.T) {
 	require.True(t, s.spansPolicies(r, whole), "until it is split")
 	require.Nil(t, r.q.oneRuleMap)
 	order := func(p allocator.Priority) (names []string) {
-		planned := map[keys.RangeID]due{0: {Change: allocator.Change{Kind: allocator.Remove, Priority: p}}}
+		planned := map[keys.RangeID]rebalance.Change{0: {Change: allocator.Change{Kind: allocator.Remove, Priority: p}}}
 		for _, j := range s.placementJobs(r, whole, planned) {
 			names = append(names, j.name)
 		}
@@ -139,27 +140,6 @@ func TestRangesAreSplitWherePoliciesMeet(t *testing.T) {
 		}
 		c.close()
 	})
-}
-
-func TestPlacesNamesZonesAsPoliciesDo(t *testing.T) {
-	at := func(region, zone string) topology.Locality { return topology.Locality{Region: region, Zone: zone} }
-	nodes := []cluster.NodeInfo{
-		{ID: 1, Region: "us", Zone: "a"}, {ID: 2, Region: "us", Zone: "a"}, {ID: 3, Region: "us", Zone: "b"},
-		{ID: 4, Region: "eu", Zone: "b"}, {ID: 5, Zone: "b"}, {ID: 6}, {ID: 7, Region: "eu"}, {ID: 8, Zone: "c"},
-	}
-	want := map[keys.NodeID]topology.Locality{
-		1: at("us", "a"), 2: at("us", "a"), 3: at("us", "us/b"), 4: at("eu", "eu/b"), 5: at("default", "default/b"), 6: at("default", "node 6"), 7: at("eu", "node 7"), 8: at("default", "c"),
-	}
-	require.Equal(t, want, Places(nodes))
-	for i := range nodes { // whatever the order
-		nodes[0], nodes[i] = nodes[i], nodes[0]
-		require.Equal(t, want, Places(nodes))
-	}
-	nodes = []cluster.NodeInfo{{ID: 1, Region: "us", Zone: "a"}, {ID: 2, Region: "eu", Zone: "a", State: cluster.Joining}, {ID: 3, Zone: "a", State: cluster.Decommissioned},
-		{ID: 4, Region: "us", Zone: "b", State: cluster.Joining}, {ID: 5, Region: "eu", Zone: "b", State: cluster.Joining}, {ID: 6, Zone: "c", State: cluster.Joining}}
-	require.Equal(t, map[keys.NodeID]topology.Locality{
-		1: at("us", "a"), 2: at("eu", "eu/a"), 3: at("default", "default/a"), 4: at("us", "us/b"), 5: at("eu", "eu/b"), 6: at("default", "c"),
-	}, Places(nodes), "only nodes that take part rename zones")
 }
 
 // A zone of the same name in another region renames a zone. Until the rules are compiled for the new

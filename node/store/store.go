@@ -23,6 +23,7 @@ import (
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store/gc"
+	"github.com/atolldb/atoll/node/store/rebalance"
 )
 
 // Store holds a node's replicas. It is safe for concurrent use.
@@ -37,6 +38,7 @@ type Store struct {
 	snapshot  *group.Sender
 	receiver  *group.Receiver
 	collector *gc.Collector
+	planner   *rebalance.Planner
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -58,11 +60,8 @@ type Store struct {
 	// othersFull: the same of another node's, as it says.
 	othersFull atomic.Bool
 	digests    digests
-	reading    storage.Lock           // digests are made one at a time
-	health     health                 // guarded by mu
-	findings   []Finding              // guarded by mu
-	seen       map[keys.NodeID]status // what nodes said they have; guarded by mu
-	said       struct {               // warnings of repeated failures; guarded by mu
+	reading    storage.Lock // digests are made one at a time
+	said       struct {     // warnings of repeated failures; guarded by mu
 		since time.Time
 		n     int
 	}
@@ -73,15 +72,10 @@ type Store struct {
 	mergedAt  atomic.Int64                                                  // when the last one ended, Unix nanoseconds
 	wanted    atomic.Pointer[func(context.Context, keys.Key) (bool, error)] // see SetWanted
 
-	asking   atomic.Bool
-	fresh    atomic.Bool             // seen is new
-	planSoon atomic.Bool             // a change was carried out, or the rules are others
-	rules    atomic.Pointer[ruleSet] // nil: not known yet
-	turn     uint64                  // the maintenance goroutine's
-	stuck    atomic.Int64
-	cpu      atomic.Uint64 // what the ranges cost here, in cores, as float64 bits
-	free     atomic.Int64
-	out, in  pacer // of snapshots
+	asking  atomic.Bool
+	cpu     atomic.Uint64 // what the ranges cost here, in cores, as float64 bits
+	free    atomic.Int64
+	out, in pacer // of snapshots
 }
 
 // lateSender is the way to other ranges; it is set after the store is open, because it needs
@@ -106,9 +100,7 @@ func Open(cfg Config) (*Store, error) {
 	s := &Store{cfg: cfg, state: cfg.Engines.State, log: cfg.Engines.Log, logger: cfg.Logger.With("node", cfg.Node),
 		replicas: map[keys.RangeID]*rep{}, pending: map[keys.RangeID]pendingSplit{}, structure: storage.NewLock(), reading: storage.NewLock()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	if !cfg.AwaitRules {
-		s.rules.Store(&ruleSet{})
-	}
+	s.planner = s.newPlanner()
 	var err error
 	if s.metrics, err = newMetrics(cfg.Registerer, s); err != nil {
 		return nil, err
@@ -352,7 +344,7 @@ func (s *Store) Send(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchRespons
 	}
 	br, err := rr.Send(ctx, ba)
 	if err == nil {
-		r.load.count(ba, s.cfg.Node)
+		r.load.Count(ba, s.cfg.Node)
 	}
 	if err != nil && r.mergedAway.Load() {
 		var out *kv.NotLeaseholderError

@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/rpc"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/topology"
 )
 
@@ -37,6 +38,8 @@ const (
 	// tailLife is for how long a leader takes a witness at its word: it says more every few seconds
 	// as long as its log is long, or has been cut short.
 	tailLife = time.Minute
+	// tailTimeout bounds how long a witness waits for its leader's answer.
+	tailTimeout = 500 * time.Millisecond
 )
 
 // tail is what a witness said of its log.
@@ -60,7 +63,7 @@ func (s *Store) copies(r *rep, without keys.ReplicaID) (copiesOf, error) {
 	if _, leads := r.leads(); !leads {
 		return copiesOf{}, fmt.Errorf("%w: the lease of range %d is gone", replica.ErrRejected, r.rangeID)
 	}
-	if s.rules.Load() == nil {
+	if s.planner.Rules() == nil {
 		if m, ok, err := r.group.Load().Members(); err != nil || !ok || m.Witnesses > 0 {
 			return copiesOf{}, errors.Join(err, fmt.Errorf("%w: range %d: this node does not know the placement rules yet", replica.ErrRejected, r.rangeID))
 		}
@@ -73,17 +76,17 @@ func (s *Store) copies(r *rep, without keys.ReplicaID) (copiesOf, error) {
 func (s *Store) copiesLed(r *rep, without keys.ReplicaID) (c copiesOf, err error) {
 	m, ok, err := r.group.Load().Members()
 	c.Members = m
-	rules, d := s.rules.Load(), r.desc()
+	rules, d := s.planner.Rules(), r.desc()
 	switch {
 	case err != nil || ok && m.Witnesses == 0:
 		return c, err // nothing rests on the rest
 	case !ok || d == nil:
 		return c, fmt.Errorf("%w: this node leads range %d no more", replica.ErrRejected, r.rangeID)
 	case rules == nil:
-		rules = &ruleSet{}
+		rules = &rebalance.Rules{}
 	}
-	places := Places(s.cfg.Directory.All())
-	c.tier = rules.list(s.cfg.Voters, places)[rules.at(d.Start)].Survive
+	places := rebalance.Places(s.cfg.Directory.All())
+	c.tier = rules.Survive(d.Start)
 	inQuarantine := map[keys.ReplicaID]bool{without: true}
 	for _, rd := range d.Replicas {
 		inQuarantine[rd.Replica] = inQuarantine[rd.Replica] || rd.Quarantine != kv.Trusted
@@ -289,7 +292,7 @@ func (s *Store) truncateWitness(ctx context.Context, r *rep) error {
 	if err != nil || st.Last == 0 || leader == 0 || leader == s.cfg.Node {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, tailTimeout)
 	defer cancel()
 	b, err := s.cfg.Network.Call(ctx, leader, rpc.Data, rpc.MethodReplicaTail, encodeTail(r.rangeID, r.id, r.saysDropped(&st)))
 	if err != nil {
@@ -351,16 +354,16 @@ func (s *Store) overTheLimit(st *group.LogStatus) uint64 {
 }
 
 // findRisks looks for ranges, led by this node, of which a witness has dropped more than it should.
-func (s *Store) findRisks() []Finding {
-	var found []Finding
+func (s *Store) findRisks() []rebalance.Finding {
+	var found []rebalance.Finding
 	for _, r := range s.all() {
 		reason := s.riskOf(r)
 		if reason != "" && !r.atRisk.Load() {
 			s.logger.Error("a range is at risk", "range", r.rangeID, "reason", reason)
 		}
 		r.atRisk.Store(reason != "")
-		if reason != "" && len(found) < maxFindings {
-			found = append(found, Finding{Range: r.rangeID, Stuck: true, Reason: reason})
+		if reason != "" && len(found) < rebalance.MaxFindings {
+			found = append(found, rebalance.Finding{Range: r.rangeID, Stuck: true, Reason: reason})
 		}
 	}
 	return found

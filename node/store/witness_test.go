@@ -15,6 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/mvcc"
 	"github.com/atolldb/atoll/node/replica/group"
 	"github.com/atolldb/atoll/node/storage"
+	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/policies"
 )
 
@@ -211,7 +212,7 @@ func TestWitnessWithoutRoomIsReported(t *testing.T) {
 		}
 		require.NoError(t, w.engines.State.Flush())
 		risk := func() bool {
-			return slices.ContainsFunc(a.store.Findings(), func(f Finding) bool {
+			return slices.ContainsFunc(a.store.Findings(), func(f rebalance.Finding) bool {
 				return f.Range == keys.FirstDataRangeID && f.Stuck && strings.Contains(f.Reason, "it is at risk: a witness's log had to be cut")
 			})
 		}

@@ -1,8 +1,6 @@
-package store
+package rebalance
 
 import (
-	"context"
-	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -15,8 +13,8 @@ import (
 )
 
 const (
-	// loadEvery is how often rates are taken; a rate is the mean of the last one and the one before.
-	loadEvery = 10 * time.Second
+	// LoadEvery is how often rates are taken; a rate is the mean of the last one and the one before.
+	LoadEvery = 10 * time.Second
 	// batchCost and commandCost are what a batch costs the leaseholder beside its evaluation, which is
 	// measured, and a command every replica, in seconds of a core. They only have to weigh ranges against
 	// each other, and to tell a busy node from one that is not: what else a range costs can't be told
@@ -36,8 +34,9 @@ const (
 	maxUneven = 0.5
 )
 
-// load counts what a replica serves.
-type load struct {
+// Load counts what a replica serves. The zero value is ready. One goroutine calls Measure and Cost; the
+// other methods are safe for concurrent use.
+type Load struct {
 	batches  atomic.Int64
 	sampling atomic.Bool
 
@@ -46,7 +45,7 @@ type load struct {
 	samples []splitSample
 	seen    int64 // batches looked at while sampling
 
-	// The rest belongs to the maintenance goroutine, but for the gateways, which mu guards. A batch
+	// The rest belongs to the goroutine that measures, but for the gateways, which mu guards. A batch
 	// from this node's own gateway is no load that could be taken off the node by another leaseholder
 	// or by a split: the statement would still run here, and its batches would go further. So only
 	// the foreign ones, from other nodes, weigh.
@@ -67,8 +66,8 @@ type splitSample struct {
 	left, right int64
 }
 
-// count takes a batch in that this node has served. It is on the path of every batch.
-func (l *load) count(ba *kv.BatchRequest, self keys.NodeID) {
+// Count takes a batch in that this node has served. It is on the path of every batch.
+func (l *Load) Count(ba *kv.BatchRequest, self keys.NodeID) {
 	key := firstDataKey(ba)
 	if key == nil {
 		return
@@ -105,7 +104,7 @@ func firstDataKey(ba *kv.BatchRequest) keys.Key {
 }
 
 // sample counts a key against those taken, and takes some of them. REQUIRES: l.mu.
-func (l *load) sample(key keys.Key) {
+func (l *Load) sample(key keys.Key) {
 	for i := range l.samples {
 		if key.Less(l.samples[i].key) {
 			l.samples[i].left++
@@ -119,19 +118,20 @@ func (l *load) sample(key keys.Key) {
 	}
 }
 
-// measure takes the rates; commands and evaluating are totals. It runs in the maintenance goroutine.
-func (l *load) measure(now time.Time, commands int64, evaluating time.Duration, busy float64, self keys.NodeID) {
+// Measure takes the rates; commands and evaluating are totals. Keys are sampled while more than
+// busy batches a second come from other nodes.
+func (l *Load) Measure(now time.Time, commands int64, evaluating time.Duration, busy float64, self keys.NodeID) {
 	if l.at.IsZero() {
 		l.at, l.lastBatches, l.lastCommands, l.lastEvaluating = now, l.batches.Load(), commands, evaluating
 		return
 	}
 	seconds := now.Sub(l.at).Seconds()
-	if seconds < loadEvery.Seconds() {
+	if seconds < LoadEvery.Seconds() {
 		return
 	}
 	l.at = now
 	batches := l.batches.Load()
-	all := (l.batchesPerSecond() + float64(batches-l.lastBatches)/seconds) / 2
+	all := (l.BatchesPerSecond() + float64(batches-l.lastBatches)/seconds) / 2
 	if all < 0.01 {
 		all = 0
 	}
@@ -164,15 +164,15 @@ func (l *load) measure(now time.Time, commands int64, evaluating time.Duration, 
 	}
 }
 
-// batchesPerSecond is the rate as last measured.
-func (l *load) batchesPerSecond() float64 { return math.Float64frombits(l.perSecond.Load()) }
+// BatchesPerSecond is the rate as last measured.
+func (l *Load) BatchesPerSecond() float64 { return math.Float64frombits(l.perSecond.Load()) }
 
-// foreignPerSecond is the rate of the batches from other nodes.
-func (l *load) foreignPerSecond() float64 { return math.Float64frombits(l.foreignSecond.Load()) }
+// ForeignPerSecond is the rate of the batches from other nodes.
+func (l *Load) ForeignPerSecond() float64 { return math.Float64frombits(l.foreignSecond.Load()) }
 
-// splitKey returns the key that divides the load best, once enough was seen. nil and no hot key: not
+// SplitKey returns the key that divides the load best, once enough was seen. nil and no hot key: not
 // enough. Where no key divides it, it is the key that most of it is for, or where it moves on from.
-func (l *load) splitKey() (at, hot keys.Key) {
+func (l *Load) SplitKey() (at, hot keys.Key) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.seen < minSampled {
@@ -195,13 +195,13 @@ func (l *load) splitKey() (at, hot keys.Key) {
 	return at, hot
 }
 
-// cost is what the range costs each replica, and what goes with the lease; in cores.
-func (l *load) cost() (replica, lease float64) {
-	return l.commandsASecond * commandCost, l.foreignPerSecond()*batchCost + l.evaluatingASecond
+// Cost is what the range costs each replica, and what goes with the lease; in cores.
+func (l *Load) Cost() (replica, lease float64) {
+	return l.commandsASecond * commandCost, l.ForeignPerSecond()*batchCost + l.evaluatingASecond
 }
 
 // requests returns the zones that batches come from, by the zones of the nodes.
-func (l *load) requests(zones map[keys.NodeID]string) []allocator.ZoneRequests {
+func (l *Load) requests(zones map[keys.NodeID]string) []allocator.ZoneRequests {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	by := map[string]float64{}
@@ -221,63 +221,4 @@ func (l *load) requests(zones map[keys.NodeID]string) []allocator.ZoneRequests {
 		return 1
 	})
 	return out
-}
-
-// measureLoad takes the rates of all replicas here, and what they cost together, in cores.
-func (s *Store) measureLoad(now time.Time) {
-	total := 0.0
-	for _, r := range s.all() {
-		g := r.group.Load()
-		if g == nil {
-			continue
-		}
-		var evaluating time.Duration
-		if rr := r.replica.Load(); rr != nil {
-			evaluating = rr.EvaluationTime()
-		}
-		r.load.measure(now, g.Commands(), evaluating, float64(s.cfg.MaxRangeBatches), s.cfg.Node)
-		replica, lease := r.load.cost()
-		total += replica + lease
-	}
-	s.cpu.Store(math.Float64bits(total))
-}
-
-// cores is what the ranges cost here.
-func (s *Store) cores() float64 { return math.Float64frombits(s.cpu.Load()) }
-
-// splitByLoad splits a range that is busier than one should be, where that divides the load. A range
-// whose load can't be divided is named, once in a while: only who uses it can help.
-func (s *Store) splitByLoad(ctx context.Context, r *rep) error {
-	rate := r.load.foreignPerSecond()
-	at, hot := r.load.splitKey()
-	d := r.desc()
-	if at == nil || !d.Start.Less(at) || !at.Less(d.End) { // the range may have been split since it was sampled
-		if hot != nil {
-			s.hotSpot(r, hot, rate)
-		}
-		return nil
-	}
-	why := fmt.Sprintf("it had %.0f batches a second from other nodes, and %d are the bound", rate, s.cfg.MaxRangeBatches)
-	_, err := s.splitAt(ctx, r.replica.Load(), &kv.AdminSplitRequest{SplitKey: at}, why)
-	if err == nil {
-		s.metrics.loadSplits.Inc()
-		s.logger.Info("split a range by load", "range", r.rangeID, "batches_per_second", int(rate), "at", at.String())
-	}
-	return err
-}
-
-// hotSpotEvery is how often the same hot spot is mentioned.
-const hotSpotEvery = 10 * time.Minute
-
-// hotSpot records a load that no split can divide. It runs in the goroutine that works on the range.
-func (s *Store) hotSpot(r *rep, key keys.Key, rate float64) {
-	now := time.Now()
-	if now.Sub(r.hotSpotWarned) < hotSpotEvery {
-		return
-	}
-	r.hotSpotWarned = now
-	s.metrics.hotSpots.Inc()
-	s.recordHotSpot(r.rangeID, fmt.Sprintf("a hot spot near %s: %.0f batches a second from other nodes", key.Pretty(), rate),
-		"its load is for one key, or moves on along the keys, so that no split divides it")
-	s.logger.Warn("a hot spot: the load of a range can't be divided", "range", r.rangeID, "batches_per_second", int(rate), "key", key.Pretty())
 }
