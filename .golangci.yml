@@ -1,4 +1,6 @@
 version: "2"
+run:
+  build-tags: [planted]
 linters:
   enable: [bodyclose, errorlint, gocritic, misspell, nolintlint, revive, unconvert, unparam, wastedassign]
   settings:

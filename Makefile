@@ -68,7 +68,7 @@ test-kube: deps build ## the local Kubernetes, Atoll on it, and its zones lost (
 .PHONY: sim sim-planted nemesis fuzz saturate zone-test bench
 
 sim: ## seeds of the simulator: [SEEDS=100] [SEED=first] [REPEAT=n]
-	go test ./node/sim -count=1 -timeout 55m -run TestSeeds -v -args -seeds=$(SEEDS) $(if $(SEED),-seed=$(SEED)) $(if $(REPEAT),-repeat=$(REPEAT)) | grep -v '^=== '
+	go test -tags planted ./node/sim -count=1 -timeout 55m -run TestSeeds -v -args -seeds=$(SEEDS) $(if $(SEED),-seed=$(SEED)) $(if $(REPEAT),-repeat=$(REPEAT)) | grep -v '^=== '
 
 sim-planted: ## look for each planted bug in up to a hundred seeds
 	go test -tags planted ./node/sim -count=1 -timeout 55m -run TestPlanted -v -args -hundred | grep -v '^=== '

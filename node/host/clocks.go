@@ -8,6 +8,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/rpc"
 )
 
@@ -15,8 +16,7 @@ import (
 // (txn.Txn.Settle). One round of messages is under way at a time; those who come meanwhile share
 // the next one.
 type clocks struct {
-	node        *Node
-	plantSilent bool
+	node *Node
 
 	mu      sync.Mutex
 	running bool
@@ -66,7 +66,7 @@ func (c *clocks) run() {
 // round asks every node that may run. One that is silent costs at most the largest clock offset,
 // and nothing once it is known not to be live.
 func (c *clocks) round() bool {
-	if c.plantSilent {
+	if planted.On(planted.SilentClocks) {
 		return true
 	}
 	n := c.node

@@ -20,10 +20,6 @@ import (
 // skew is a clock offset that nodes tolerate.
 const skew = 150 * time.Millisecond
 
-func planting(bug txn.Planted) func(*Config) {
-	return func(cfg *Config) { cfg.TuneTxn = func(c *txn.Config) { c.Planted = bug } }
-}
-
 // readAndCommit returns what a client sees of a key in a transaction that writes nothing.
 func readAndCommit(t *testing.T, tx *txn.Txn, key keys.Key) string {
 	t.Helper()
@@ -38,86 +34,88 @@ func readAndCommit(t *testing.T, tx *txn.Txn, key keys.Key) string {
 // A wait at the reader's commit would not do: it may never commit.
 func TestSnapshotIncludesWhatAnEarlierReadSaw(t *testing.T) {
 	for name, c := range map[string]struct {
-		bug   txn.Planted
 		level kv.Isolation
 		read  txn.ReadOptions
-		want  string
 	}{
-		"serializable":    {level: kv.Serializable, want: "new"},
-		"repeatable read": {level: kv.Snapshot, want: "new"},
-		"read committed":  {level: kv.ReadCommitted, want: "new"},
-		"locking":         {level: kv.ReadCommitted, read: txn.ReadOptions{Lock: kv.LockExclusive}, want: "new"},
-		"newest":          {level: kv.ReadCommitted, read: txn.ReadOptions{Newest: true}, want: "new"},
-		"planted":         {bug: txn.PlantNoReadWait, want: "old"},
+		"serializable":    {level: kv.Serializable},
+		"repeatable read": {level: kv.Snapshot},
+		"read committed":  {level: kv.ReadCommitted},
+		"locking":         {level: kv.ReadCommitted, read: txn.ReadOptions{Lock: kv.LockExclusive}},
+		"newest":          {level: kv.ReadCommitted, read: txn.ReadOptions{Newest: true}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				nodes, _ := startVirtual(t, planting(c.bug), 0, 0, 0)
-				ctx, key := t.Context(), keys.TablePrefix(100)
-				write(t, nodes[0], key, "old")
-
-				// A new leaseholder's low-water mark pushes writes ahead like this (S4).
-				writer := nodes[0].DB.NewTxn(txn.Options{})
-				require.NoError(t, writer.ReadFrom(ctx, nodes[0].Clock.Now().Add(skew)))
-				require.NoError(t, writer.Put(ctx, key, []byte("new"), kv.Condition{}))
-				acknowledged := make(chan error, 1)
-				go func() { acknowledged <- writer.Commit(ctx) }()
-				time.Sleep(skew / 3)
-				require.Empty(t, acknowledged, "the writer waits, with or without the planted bug")
-
-				reader := nodes[1].DB.NewTxn(txn.Options{Isolation: c.level})
-				seen, err := reader.Get(ctx, key, c.read)
-				require.NoError(t, err)
-				require.Equal(t, "new", string(seen.Value))
-				require.NoError(t, reader.Rollback(ctx))
-				later := nodes[2].DB.NewTxn(txn.Options{})
-				require.NoError(t, later.Settle(ctx, false))
-				require.True(t, later.Settled())
-				require.Equal(t, c.want, readAndCommit(t, later, key))
-				require.NoError(t, <-acknowledged)
-			})
+			require.Equal(t, "new", snapshotAfterRead(t, c.level, c.read))
 		})
 	}
+}
+
+// snapshotAfterRead returns what a snapshot sees after another node's read has seen "new".
+func snapshotAfterRead(t *testing.T, level kv.Isolation, read txn.ReadOptions) (value string) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes, _ := startVirtual(t, func(*Config) {}, 0, 0, 0)
+		ctx, key := t.Context(), keys.TablePrefix(100)
+		write(t, nodes[0], key, "old")
+
+		// A new leaseholder's low-water mark pushes writes ahead like this (S4).
+		writer := nodes[0].DB.NewTxn(txn.Options{})
+		require.NoError(t, writer.ReadFrom(ctx, nodes[0].Clock.Now().Add(skew)))
+		require.NoError(t, writer.Put(ctx, key, []byte("new"), kv.Condition{}))
+		acknowledged := make(chan error, 1)
+		go func() { acknowledged <- writer.Commit(ctx) }()
+		time.Sleep(skew / 3)
+		require.Empty(t, acknowledged, "the writer waits, with or without the planted bug")
+
+		reader := nodes[1].DB.NewTxn(txn.Options{Isolation: level})
+		seen, err := reader.Get(ctx, key, read)
+		require.NoError(t, err)
+		require.Equal(t, "new", string(seen.Value))
+		require.NoError(t, reader.Rollback(ctx))
+		later := nodes[2].DB.NewTxn(txn.Options{})
+		require.NoError(t, later.Settle(ctx, false))
+		require.True(t, later.Settled())
+		value = readAndCommit(t, later, key)
+		require.NoError(t, <-acknowledged)
+	})
+	return value
 }
 
 // SAFETY S7: the node with the fastest clock acknowledges a write, and the reader's gateway can't
 // reach it. The third node answers, but its clock is still below the write.
 func TestSnapshotIncludesWritesOfASilentNode(t *testing.T) {
-	for name, c := range map[string]struct {
-		bug              txn.Planted
-		patient, settled bool
-		want             string
-	}{
-		"keeps the uncertainty": {want: "new"},
-		"waits out the offset":  {patient: true, settled: true, want: "new"},
-		"planted":               {bug: txn.PlantIgnoredSilence, settled: true, want: "old"},
-		"planted, patient":      {bug: txn.PlantIgnoredSilence, patient: true, settled: true, want: "old"},
-	} {
+	for name, patient := range map[string]bool{"keeps the uncertainty": false, "waits out the offset": true} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				nodes, net := startVirtual(t, planting(c.bug), 0, 0, skew)
-				gateway, fast, key := nodes[0], nodes[2], keys.TablePrefix(100)
-				// A batch to another leaseholder would carry the fast clock's reading there.
-				await(t, func() bool {
-					return send(t, fast, &kv.AdminTransferLeaseRequest{Key: key, Target: fast.Identity.Node}) == nil
-				})
-				write(t, fast, key, "old")
-				net.Cut(gateway.Identity.Node, fast.Identity.Node)
-				await(t, func() bool { return !gateway.Agent.Live(fast.Identity.Node) })
-				// So do heartbeats: the write and the round happen between two of them.
-				time.Sleep(time.Nanosecond)
-				write(t, fast, key, "new")
-
-				tx, asked := gateway.DB.NewTxn(txn.Options{}), net.Sent(rpc.MethodClock)
-				require.NoError(t, tx.Settle(t.Context(), c.patient))
-				require.Equal(t, asked+1, net.Sent(rpc.MethodClock), "the third node is asked")
-				settled := tx.Settled()
-				net.HealAll()
-				require.Equal(t, c.want, readAndCommit(t, tx, key))
-				require.Equal(t, c.settled, settled)
-			})
+			value, settled := snapshotWithSilentNode(t, patient)
+			require.Equal(t, "new", value)
+			require.Equal(t, patient, settled)
 		})
 	}
+}
+
+// snapshotWithSilentNode returns what a snapshot sees after a silent node has acknowledged "new",
+// and whether the snapshot was settled.
+func snapshotWithSilentNode(t *testing.T, patient bool) (value string, settled bool) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes, net := startVirtual(t, func(*Config) {}, 0, 0, skew)
+		gateway, fast, key := nodes[0], nodes[2], keys.TablePrefix(100)
+		// A batch to another leaseholder would carry the fast clock's reading there.
+		await(t, func() bool {
+			return send(t, fast, &kv.AdminTransferLeaseRequest{Key: key, Target: fast.Identity.Node}) == nil
+		})
+		write(t, fast, key, "old")
+		net.Cut(gateway.Identity.Node, fast.Identity.Node)
+		await(t, func() bool { return !gateway.Agent.Live(fast.Identity.Node) })
+		// So do heartbeats: the write and the round happen between two of them.
+		time.Sleep(time.Nanosecond)
+		write(t, fast, key, "new")
+
+		tx, asked := gateway.DB.NewTxn(txn.Options{}), net.Sent(rpc.MethodClock)
+		require.NoError(t, tx.Settle(t.Context(), patient))
+		require.Equal(t, asked+1, net.Sent(rpc.MethodClock), "the third node is asked")
+		settled = tx.Settled()
+		net.HealAll()
+		value = readAndCommit(t, tx, key)
+	})
+	return value, settled
 }
 
 // failingCalls is a network on which calls to one node fail at once.
@@ -135,7 +133,7 @@ func (f failingCalls) Call(ctx context.Context, to keys.NodeID, class rpc.Class,
 
 func TestClockRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		nodes, net := startVirtual(t, planting(0), 0, skew, 0)
+		nodes, net := startVirtual(t, func(*Config) {}, 0, skew, 0)
 		n, fast, third := nodes[0], nodes[1], nodes[2].Identity.Node
 		check := func(when string, via Network, all bool, takes time.Duration) {
 			t.Helper()

@@ -23,6 +23,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/kv/dist"
 	"github.com/atolldb/atoll/node/liveness"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/rpc"
@@ -55,7 +56,6 @@ type Config struct {
 	Clock   *hlc.Clock
 	Time    hlc.TimeSource
 	Support time.Duration // 0: liveness' default
-	Planted raftnet.Planted
 	// AwaitRules keeps replicas and leases where they are until Store.SetRules says how ranges are
 	// placed.
 	AwaitRules bool
@@ -70,13 +70,6 @@ type Config struct {
 	// IDCounters are keys of counters whose numbers are never given out twice: a recovery after the loss
 	// of a quorum lifts them beyond what the lost nodes may have given out.
 	IDCounters []keys.Key
-
-	// PlantUnsyncedLog is a bug that the simulator plants; see storage.Options.
-	PlantUnsyncedLog bool
-	// PlantSilentClocks counts nodes whose clocks nobody has read as if they had answered (breaks S7).
-	PlantSilentClocks bool
-	// PlantNoDiskWatch lets a node whose disk does not answer keep its leases.
-	PlantNoDiskWatch bool
 
 	// OnFatal is called when the node can't go on; the process should end.
 	OnFatal    func(error)
@@ -128,7 +121,6 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	cfg.OnFatal = n.namingRanges(cfg.OnFatal)
 	engines := store.EngineOptions{
 		Dir: cfg.Dir, FS: cfg.FS, Small: cfg.Small, CacheBytes: cfg.CacheBytes, OnFatal: cfg.OnFatal, Logger: cfg.Log, Registerer: cfg.Registerer,
-		PlantUnsyncedLog: cfg.PlantUnsyncedLog,
 	}
 	defer func() {
 		if err == nil {
@@ -164,7 +156,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if err := n.replicate(cfg, local, plan); err != nil {
 		return nil, err
 	}
-	clocks := &clocks{node: n, plantSilent: cfg.PlantSilentClocks}
+	clocks := &clocks{node: n}
 	n.Net.HandleInline(rpc.MethodClock, clocks.onRead)
 	tc := txn.Config{Sender: n.Sender, Clock: n.Clock, ReadClocks: clocks.read, Registerer: cfg.Registerer, Logger: cfg.Log}
 	if cfg.TuneTxn != nil {
@@ -275,7 +267,7 @@ func (n *Node) replicate(cfg Config, local *cluster.Local, plan *cluster.Plan) e
 		}
 		return n.Engines.Log.SyncStalledFor()
 	}
-	if cfg.PlantNoDiskWatch {
+	if planted.On(planted.NoDiskWatch) {
 		stall = func() time.Duration { return 0 }
 	}
 	n.Agent, err = liveness.Start(liveness.Config{
@@ -289,7 +281,7 @@ func (n *Node) replicate(cfg Config, local *cluster.Local, plan *cluster.Plan) e
 	if err != nil {
 		return err
 	}
-	n.Router, err = raftnet.NewRouter(raftnet.RouterConfig{Network: n.Net, Support: n.Agent, Planted: cfg.Planted, Logger: cfg.Log, Registerer: cfg.Registerer})
+	n.Router, err = raftnet.NewRouter(raftnet.RouterConfig{Network: n.Net, Support: n.Agent, Logger: cfg.Log, Registerer: cfg.Registerer})
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,6 @@ import (
 type cluster struct {
 	t       *testing.T
 	net     *rpc.MemNet
-	planted raftnet.Planted
 	support time.Duration
 	router  func(*raftnet.RouterConfig)
 	network func(keys.NodeID) rpc.Network
@@ -163,7 +162,7 @@ func (n *node) start() {
 	if os.Getenv("ATOLL_TEST_LOG") != "" {
 		log = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	}
-	rc := raftnet.RouterConfig{Network: n.net, Planted: n.c.planted, Logger: log}
+	rc := raftnet.RouterConfig{Network: n.net, Logger: log}
 	if n.c.router != nil {
 		n.c.router(&rc)
 	}

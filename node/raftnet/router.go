@@ -16,27 +16,6 @@ import (
 	"github.com/atolldb/atoll/node/wire"
 )
 
-// Planted is a set of bugs that the simulator plants to prove that its checkers find
-// them. A real node never sets one.
-type Planted uint32
-
-const (
-	// PlantNoRestartWait votes at once after a restart (breaks S3).
-	PlantNoRestartWait Planted = 1 << iota
-	// PlantNoOutgoingGuard campaigns against a leader that is supported (breaks S3).
-	PlantNoOutgoingGuard
-	// PlantNoIncomingGuard votes against a leader that is supported (breaks S3).
-	PlantNoIncomingGuard
-	// PlantNoEpochMatch counts fortifications of earlier epochs (breaks S2 b).
-	PlantNoEpochMatch
-	// PlantNoVoteLimit votes without saying up to where this replica served as a leader (breaks S4).
-	PlantNoVoteLimit
-	// PlantUnmarkedTransfer lets the target of a transfer write below what was read before (breaks S4).
-	PlantUnmarkedTransfer
-	// PlantDisturb lets Router.Disturb work. It breaks nothing by itself.
-	PlantDisturb
-)
-
 // RouterConfig configures a Router.
 type RouterConfig struct {
 	Network rpc.Network
@@ -69,7 +48,6 @@ type RouterConfig struct {
 	Backup   time.Duration // before a node that is not preferred tries. Default 500 ms
 	Orphaned time.Duration // how long a range has no known leader before one is sought. 300 ms
 
-	Planted    Planted
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
 }
@@ -232,17 +210,15 @@ func (r *Router) spawn(f func()) bool {
 	return true
 }
 
-// Disturb makes raft campaign for a range past all rules, as a stray TimeoutNow would. It is
-// refused unless PlantDisturb is set.
+// Disturb makes raft campaign for a range past all rules, as a stray TimeoutNow would. It is a
+// fault for the simulator to inject: tests/deps refuses other callers.
 func (r *Router) Disturb(id keys.RangeID) error {
 	t := r.get(id)
-	if t == nil || !r.planted(PlantDisturb) {
+	if t == nil {
 		return ErrTransportClosed
 	}
 	return t.inject(&raft.TimeoutNowRequest{RPCHeader: header(r.self, t.cfg.Replica)})
 }
-
-func (r *Router) planted(p Planted) bool { return r.cfg.Planted&p != 0 }
 
 func (r *Router) now() time.Time { return time.Now() }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/rpc"
 )
 
@@ -358,7 +359,7 @@ func (t *RangeTransport) quorumSupport(r *raft.Raft, term uint64) (int64, bool) 
 			continue
 		}
 		g, ok := sup.SupportedBy(p.node)
-		if !ok || g.Epoch != a.epoch && !t.router.planted(PlantNoEpochMatch) {
+		if !ok || g.Epoch != a.epoch && !planted.On(planted.NoEpochMatch) {
 			continue
 		}
 		if n < maxVoters {
@@ -398,7 +399,7 @@ func (t *RangeTransport) DropLease(term uint64) {
 func (t *RangeTransport) selfLimitLocked() int64 {
 	sup := t.router.support
 	limit := max(t.floor, sup.PromisedLimit(0, 0).WallNanos)
-	if !t.router.planted(PlantNoVoteLimit) {
+	if !planted.On(planted.NoVoteLimit) {
 		limit = max(limit, t.handed.Load())
 	}
 	if t.fortification.holder != 0 {
@@ -429,7 +430,7 @@ func (t *RangeTransport) startLowLocked(term uint64) {
 	// another leader in between.
 	if t.token.leader != 0 && t.token.term+1 == term {
 		t.low, t.lowExact = t.tokenLow, true
-		if t.router.planted(PlantUnmarkedTransfer) {
+		if planted.On(planted.UnmarkedTransfer) {
 			t.low = 0
 		}
 	}
@@ -455,7 +456,7 @@ func (t *RangeTransport) addLow(term uint64, limit int64) {
 // candidate, whether its own or another's? If so, the vote counts as in flight until
 // exitVote, which keeps fortifications from being recorded meanwhile.
 func (t *RangeTransport) enterVote(candidate keys.NodeID, token releaseToken, count bool) bool {
-	if !t.router.support.VotesAllowed() && !t.router.planted(PlantNoRestartWait) || t.mute.Load() {
+	if !t.router.support.VotesAllowed() && !planted.On(planted.NoRestartWait) || t.mute.Load() {
 		return false
 	}
 	if candidate != t.router.self && t.Lease().Valid {
@@ -466,15 +467,15 @@ func (t *RangeTransport) enterVote(candidate keys.NodeID, token releaseToken, co
 	if f := t.fortification; f.holder != 0 && f.holder != candidate {
 		released := token.leader == f.holder && token.term >= f.term
 		epoch, ok := t.router.support.Supports(f.holder)
-		plant := PlantNoIncomingGuard
+		bug := planted.NoIncomingGuard
 		if candidate == t.router.self {
-			plant = PlantNoOutgoingGuard
+			bug = planted.NoOutgoingGuard
 		}
 		switch {
 		case !ok || epoch != f.epoch || released:
 			// The lease that rested on it is over for good.
 			t.clearFortLocked()
-		case !t.router.planted(plant):
+		case !planted.On(bug):
 			return false
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"sync"
 
 	"github.com/atolldb/atoll/node/hlc"
-	"github.com/atolldb/atoll/node/replica/eval"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 // closedTracker knows the timestamps of the writes that were evaluated and are not applied
@@ -69,7 +69,7 @@ func (r *Replica) CloseTimestamp(target hlc.Timestamp) hlc.Timestamp {
 		return hlc.Timestamp{}
 	}
 	closed := target
-	if !r.cfg.Planted.Has(eval.PlantUntrackedWrites) {
+	if !planted.On(planted.UntrackedWrites) {
 		closed = t.closing.below(target)
 	}
 	if _, ok := r.still(t); !ok {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/replica/eval"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 // ClosedState is what a replica may serve without the lease (S24).
@@ -35,7 +35,7 @@ func (r *Replica) closedState() ClosedState {
 		return ClosedState{}
 	}
 	c := r.cfg.Closed()
-	if r.cfg.Planted.Has(eval.PlantAheadOfClosed) && !c.Timestamp.IsEmpty() {
+	if planted.On(planted.AheadOfClosed) && !c.Timestamp.IsEmpty() {
 		c.Timestamp = c.Timestamp.Add(200 * time.Millisecond)
 	}
 	return c

@@ -9,8 +9,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
-	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/wire"
 )
 
@@ -84,7 +84,7 @@ func (r *Replica) takeLeftLocked(mark hlc.Timestamp) *leftover {
 		return l
 	}
 	l = &leftover{locks: concurrency.NewLockTable(r.lockLimits(), time.Now), lockAfter: mark.WallNanos, ended: r.endedBefore()}
-	if r.cfg.Planted.Has(eval.PlantUnprovedLocks) {
+	if planted.On(planted.UnprovedLocks) {
 		l.locks.PlantSameLife()
 	}
 	return l
@@ -123,7 +123,7 @@ func (r *Replica) HandOver(term uint64, promised hlc.Timestamp) ([]byte, hlc.Tim
 	r.mu.Lock()
 	l := r.left
 	r.mu.Unlock()
-	if l != nil && l.term == term && !r.cfg.Planted.Has(eval.PlantNoHandOver) {
+	if l != nil && l.term == term && !planted.On(planted.NoHandOver) {
 		if b, ok := r.withLocks(l).encode(keys.MinKey, maxHandOver); ok {
 			return b, hlc.Timestamp{}
 		}

@@ -3,8 +3,8 @@ package replica
 import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
-	"github.com/atolldb/atoll/node/replica/eval"
 )
 
 // OnFrozen says that the range was frozen for a merge (S20): it serves nothing from here on, in no
@@ -51,7 +51,7 @@ func (r *Replica) OnMerge(merged kv.RangeDescriptor, right *Replica, highWater h
 		state, right.inherited = right.inherited, nil
 		right.mu.Unlock()
 	}
-	if r.cfg.Planted.Has(eval.PlantMergeForgetsReads) {
+	if planted.On(planted.MergeForgetsReads) {
 		if highWater = (hlc.Timestamp{}); state != nil {
 			state.from = nil
 		}

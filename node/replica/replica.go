@@ -11,8 +11,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
-	"github.com/atolldb/atoll/node/replica/eval"
 )
 
 // Replica serves one range's requests on one node. It is safe for concurrent use.
@@ -223,7 +223,7 @@ func (r *Replica) OnGCThreshold(ts hlc.Timestamp) {
 // leaseStatus is what the group says of the lease.
 func (r *Replica) leaseStatus() LeaseStatus {
 	l := r.cfg.Group.Lease()
-	if t := r.leaseTerm.Load(); r.cfg.Planted.Has(eval.PlantNoSupportCheck) && !l.Valid && l.Leader == r.cfg.Node && t != nil {
+	if t := r.leaseTerm.Load(); planted.On(planted.NoSupportCheck) && !l.Valid && l.Leader == r.cfg.Node && t != nil {
 		l.Valid, l.Term, l.ReadLimit = true, t.term, hlc.MaxTimestamp
 	}
 	return l

@@ -7,6 +7,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
 	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
@@ -70,7 +71,7 @@ func (q *resolver) work() {
 		q.queue[0] = resolution{}
 		q.queue = q.queue[1:]
 		q.mu.Unlock()
-		early := res.record && q.r.cfg.Planted.Has(eval.PlantEarlyRemoval)
+		early := res.record && planted.On(planted.EarlyRemoval)
 		if early {
 			_ = q.r.removeRecords(q.r.ctx, []kv.TxnMeta{res.txn})
 		}

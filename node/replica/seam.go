@@ -103,8 +103,6 @@ type Config struct {
 	// Pause, if not nil, is called between an evaluation and what follows from it. The simulator
 	// lets time pass there.
 	Pause func()
-	// Planted are bugs of the simulator's. A real node never has any.
-	Planted eval.Planted
 	// Limits of this replica; zero fields take their default.
 	Limits Limits
 }

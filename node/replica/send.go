@@ -11,6 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/panics"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
 	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
@@ -277,7 +278,7 @@ func (x *execution) threshold() error {
 
 // below refuses the read if it lies at or below a GC threshold.
 func (x *execution) below(gc hlc.Timestamp) error {
-	if !gc.IsEmpty() && x.readTimestamp().LessEq(gc) && !x.r.cfg.Planted.Has(eval.PlantNoThreshold) {
+	if !gc.IsEmpty() && x.readTimestamp().LessEq(gc) && !planted.On(planted.NoThreshold) {
 		return &kv.BelowGCThresholdError{Timestamp: x.readTimestamp(), Threshold: gc}
 	}
 	return nil
@@ -459,7 +460,6 @@ func (x *execution) env() *eval.Env {
 		LocalResolve:     r.limits.LocalResolve,
 		ResolveKeys:      r.limits.ResolveKeys,
 		ClearKeys:        r.limits.ClearKeys,
-		Planted:          r.cfg.Planted,
 	}
 	if x.t != nil { // a follower has none (S24)
 		env.TSCache = x.t.tscache
@@ -522,7 +522,10 @@ func (x *execution) keepLocks(res *eval.Result, err error) {
 // serve ends the batch's reads, before they are answered or what they led to is proposed: the timestamp cache
 // first (S7), then the lease (S2 b).
 func (x *execution) serve(res *eval.Result) error {
-	reads := x.r.cfg.Planted.Reads(res)
+	reads := res.Reads
+	if planted.On(planted.OpenGaps) {
+		reads = readsWithoutGaps(res)
+	}
 	for i := range reads {
 		rd := &reads[i]
 		if x.lease.ReadLimit.Less(rd.TS) {
@@ -631,7 +634,7 @@ type proposed struct {
 
 func (p *proposed) run(cmd *raftcmd.Command) {
 	x := p.x
-	if x.r.cfg.Planted.Has(eval.PlantEarlyRelease) {
+	if planted.On(planted.EarlyRelease) {
 		x.unlatch()
 	}
 	at, err := x.r.cfg.Group.Propose(x.ctx, cmd)

@@ -7,8 +7,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
-	"github.com/atolldb/atoll/node/replica/eval"
 )
 
 // Frozen is a range in which nothing is evaluated: the exclusive latch of a split or merge (S20).
@@ -44,7 +44,7 @@ func (r *Replica) Freeze(ctx context.Context) (*Frozen, error) {
 	}
 	t.frozen.Add(1) // REQUIRES: before HighWater is read, see CloseTimestamp
 	f := &Frozen{Term: t.term, HighWater: t.tscache.Max(), t: t, g: g, limit: l.ReadLimit}
-	if r.cfg.Planted.Has(eval.PlantSplitForgetsReads) {
+	if planted.On(planted.SplitForgetsReads) {
 		f.HighWater = hlc.Timestamp{}
 	}
 	return f, nil
@@ -87,7 +87,7 @@ func (r *Replica) OnSplit(left, right kv.RangeDescriptor, term uint64, locks []b
 		l := t.leaves(beforeFirstTerm, right.Generation)
 		l.locks = t.locks.Split(right.Start)
 		l.lockAfter = max(l.lockAfter, t.locks.FreeAfter().WallNanos)
-		if r.cfg.Planted.Has(eval.PlantSplitForgetsReads) {
+		if planted.On(planted.SplitForgetsReads) {
 			return &SplitState{left: l}
 		}
 		return &SplitState{lowWater: t.tscache.Max(), from: t.tscache.Split(right.Start), left: l}

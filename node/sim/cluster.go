@@ -14,7 +14,6 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store"
@@ -219,8 +218,7 @@ func (p *process) run(ctx context.Context) {
 		Dir: "/store", FS: p.disk, Small: true, Join: join, AwaitRules: s.opts.Focus.placed(),
 		Self:  cluster.NodeInfo{Addr: n.addr, Zone: n.zone},
 		Clock: hlc.NewClock(n.machine.wall, maxOffset), Time: n.machine,
-		Support: s.shape.support, Planted: s.opts.Plant.Raftnet | raftnet.PlantDisturb, Log: log, Pushdown: filters{},
-		PlantUnsyncedLog: s.opts.Plant.UnsyncedLog, PlantSilentClocks: s.opts.Plant.SilentClocks, PlantNoDiskWatch: s.opts.Plant.NoDiskWatch,
+		Support: s.shape.support, Log: log, Pushdown: filters{},
 		Listen: func(_ func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
 			if p.dead.Load() {
 				return nil, errors.New("the node was killed while it started") // the address is its successor's
@@ -233,10 +231,8 @@ func (p *process) run(ctx context.Context) {
 			}
 			return e, nil
 		},
-		Tune: func(c *store.Config) { s.tune(c) },
-		TuneTxn: func(c *txn.Config) {
-			c.BufferLimit, c.Planted = s.shape.buffer, s.opts.Plant.Txn
-		},
+		Tune:    func(c *store.Config) { s.tune(c) },
+		TuneTxn: func(c *txn.Config) { c.BufferLimit = s.shape.buffer },
 		OnFatal: p.fatal,
 	})
 	if err != nil {
@@ -248,7 +244,7 @@ func (p *process) run(ctx context.Context) {
 	}
 	p.host = h
 	if s.shape.sql {
-		if p.sql, err = startSQL(h, log, s.opts.Plant.NoDrain); err != nil {
+		if p.sql, err = startSQL(h, log); err != nil {
 			s.fault("n%d does not start SQL: %w", n.num(), err)
 		}
 	}
@@ -327,14 +323,10 @@ func (s *sim) tune(c *store.Config) {
 	c.ShortLog, c.RememberIDs = s.shape.shortLog, s.shape.remember
 	c.CompareEvery = s.shape.compare
 	c.ClosedLag = s.shape.closedLag
-	c.PlantNoDedupLowWater = s.opts.Plant.NoDedupLowWater
-	c.PlantEarlyFollowers = s.opts.Plant.EarlyFollowers
 	c.Pause, c.Limits = s.pause, s.shape.limits
-	c.Planted, c.PlantSkipTermCheck = s.opts.Plant.Requests, s.opts.Plant.SkipTermCheck
 	if s.shape.keep > 0 { // however long transactions are open
 		c.GCTTL, c.MaxTxnAge = s.shape.keep, s.shape.keep
 	}
-	c.PlantShortTail = s.opts.Plant.ShortTail
 	c.Interval = 500 * time.Millisecond
 	c.NoMerges, c.MergeAfter = s.shape.mergeAfter == 0, max(s.shape.mergeAfter, time.Second)
 }

@@ -5,10 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
-	"github.com/atolldb/atoll/node/replica/eval"
-	"github.com/atolldb/atoll/node/txn"
 )
 
 // Options of a run.
@@ -22,8 +19,8 @@ type Options struct {
 	// Level of the nodes' log in the trace.
 	Level slog.Level
 	Focus Focus
-	// Plant builds bugs in, which the checkers must find.
-	Plant Plant
+	// ExpectFault says that the test has planted a bug: the run may be longer, and ends when it shows.
+	ExpectFault bool
 }
 
 // Focus makes some faults more frequent than others.
@@ -78,22 +75,6 @@ const (
 
 // placed reports whether ranges follow policies.
 func (f Focus) placed() bool { return f == FocusPolicies || f == FocusWitness }
-
-// Plant is a set of deliberate bugs.
-type Plant struct {
-	Raftnet         raftnet.Planted
-	Requests        eval.Planted
-	Txn             txn.Planted
-	UnsyncedLog     bool // StoreLogs returns early (S15)
-	SkipTermCheck   bool // S5
-	NoDedupLowWater bool // S12
-	EarlyFollowers  bool // S24
-	ShortTail       bool // S22
-	SilentClocks    bool // S7: snapshots count as settled though nobody read the clocks
-	NoDiskWatch     bool // nodes whose disk does not answer keep their leases
-	NoDrain         bool // S27: schema changes do not wait for nodes that use older versions
-	KeptEntries     bool // deleted rows keep their index entries
-}
 
 // shape is what a seed decides about a cluster before it starts.
 type shape struct {

@@ -1,3 +1,5 @@
+//go:build planted
+
 package sim
 
 import (
@@ -5,104 +7,103 @@ import (
 	"testing"
 	"time"
 
-	"github.com/atolldb/atoll/node/raftnet"
-	"github.com/atolldb/atoll/node/replica/eval"
-	"github.com/atolldb/atoll/node/txn"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 var hundredFlag = flag.Bool("hundred", false, "look for planted bugs from seed 1 on, in a hundred seeds")
 
-// planted are the bugs that the checkers must find within a hundred seeds. Where a second mechanism
+type bugs = []planted.Bug
+
+// plants are the bugs that the checkers must find within a hundred seeds. Where a second mechanism
 // covers one, both are planted, and the comment says which covers which.
-var planted = []struct {
+var plants = []struct {
 	name  string
 	focus Focus
-	plant Plant
+	bugs  bugs
 	seed  uint64 // known to find it
 }{
 	// The log's entries are acknowledged before they are synced (S15).
-	{"UnsyncedLog", FocusNone, Plant{UnsyncedLog: true}, 2},
+	{"UnsyncedLog", FocusNone, bugs{planted.UnsyncedLog}, 2},
 	// Timestamps move without a refresh of what was read (S8).
-	{"SkippedRefresh", FocusConflicts, Plant{Txn: txn.PlantSkipRefresh}, 1},
+	{"SkippedRefresh", FocusConflicts, bugs{planted.SkippedRefresh}, 1},
 	// A leader serves without the support of a quorum (S2 b).
-	{"NoSupportCheck", FocusPartitions, Plant{Requests: eval.PlantNoSupportCheck}, 1},
+	{"NoSupportCheck", FocusPartitions, bugs{planted.NoSupportCheck}, 1},
 	// Commands are applied in another term than they were evaluated in (S5).
-	{"SkippedTermCheck", FocusTransfers, Plant{SkipTermCheck: true}, 17},
+	{"SkippedTermCheck", FocusTransfers, bugs{planted.SkippedTermCheck}, 17},
 	// Late tries of commands that a range has forgotten are applied again (S12).
-	{"NoDedupLowWater", FocusRetries, Plant{NoDedupLowWater: true}, 3},
+	{"NoDedupLowWater", FocusRetries, bugs{planted.NoDedupLowWater}, 3},
 	// Replicas answer historical reads before they have applied it (S24).
-	{"EarlyFollowers", FocusPast, Plant{EarlyFollowers: true}, 2},
+	{"EarlyFollowers", FocusPast, bugs{planted.EarlyFollowers}, 2},
 	// Commits don't ask whether their row locks were lost (S26).
-	{"UnprovedLocks", FocusLeases, Plant{Requests: eval.PlantUnprovedLocks}, 19},
+	{"UnprovedLocks", FocusLeases, bugs{planted.UnprovedLocks}, 19},
 	// The rules of leases (S3, raftnet rules 3 and 5). Rule 7, the wait after a restart, can't be
 	// missed here: a node that starts waits longer than that for its clock to pass the bound
 	// that it had persisted (S1). Package raftnet tests it.
-	{"NoOutgoingGuard", FocusLeases, Plant{Raftnet: raftnet.PlantNoOutgoingGuard}, 3},
-	{"NoIncomingGuard", FocusCampaigns, Plant{Raftnet: raftnet.PlantNoIncomingGuard}, 1},
-	{"NoEpochMatch", FocusLeases, Plant{Raftnet: raftnet.PlantNoEpochMatch}, 3},
+	{"NoOutgoingGuard", FocusLeases, bugs{planted.NoOutgoingGuard}, 3},
+	{"NoIncomingGuard", FocusCampaigns, bugs{planted.NoIncomingGuard}, 1},
+	{"NoEpochMatch", FocusLeases, bugs{planted.NoEpochMatch}, 3},
 	// A witness drops what a data replica that is away still needs (S22).
-	{"ShortTail", FocusWitness, Plant{ShortTail: true}, 8},
+	{"ShortTail", FocusWitness, bugs{planted.ShortTail}, 8},
 	// Snapshots count as settled although no other node's clock was read (S7).
-	{"SilentClocks", FocusNone, Plant{SilentClocks: true}, 15},
+	{"SilentClocks", FocusNone, bugs{planted.SilentClocks}, 15},
 	// Clients are answered before the commit's timestamp has passed, on which settled snapshots rely (S1).
-	{"NoCommitWait", FocusNone, Plant{Txn: txn.PlantNoCommitWait}, 1},
+	{"NoCommitWait", FocusNone, bugs{planted.NoCommitWait}, 1},
 	// A transaction makes its record after others aborted it (S10).
-	{"ReturnFromAbort", FocusSilence, Plant{Requests: eval.PlantReturnFromAbort}, 3},
+	{"ReturnFromAbort", FocusSilence, bugs{planted.ReturnFromAbort}, 3},
 	// Recovery of a parallel commit leaves no mark where a write is missing (S11).
-	{"UnmarkedWrites", FocusSilence, Plant{Requests: eval.PlantUnmarkedWrites}, 1},
+	{"UnmarkedWrites", FocusSilence, bugs{planted.UnmarkedWrites}, 1},
 	// COMMITTED records go before their intents are resolved (S11).
-	{"EarlyRemoval", FocusSilence, Plant{Requests: eval.PlantEarlyRemoval}, 1},
+	{"EarlyRemoval", FocusSilence, bugs{planted.EarlyRemoval}, 1},
 	// Latches are released before their command is applied (S6).
-	{"EarlyRelease", FocusMoves, Plant{Requests: eval.PlantEarlyRelease}, 1},
+	{"EarlyRelease", FocusMoves, bugs{planted.EarlyRelease}, 1},
 	// Merges and splits drop what was read on the right side (S20).
-	{"MergeForgetsReads", FocusMoves, Plant{Requests: eval.PlantMergeForgetsReads}, 1},
-	{"SplitForgetsReads", FocusMoves, Plant{Requests: eval.PlantSplitForgetsReads}, 2},
+	{"MergeForgetsReads", FocusMoves, bugs{planted.MergeForgetsReads}, 1},
+	{"SplitForgetsReads", FocusMoves, bugs{planted.SplitForgetsReads}, 2},
 	// Planned transfers drop the row locks (S26). Commits find that out: both are broken.
-	{"NoHandOver", FocusHandOver, Plant{Requests: eval.PlantNoHandOver | eval.PlantUnprovedLocks}, 1},
+	{"NoHandOver", FocusHandOver, bugs{planted.NoHandOver, planted.UnprovedLocks}, 1},
 	// A timestamp is closed above a write in evaluation (S24).
-	{"UntrackedWrites", FocusPast, Plant{Requests: eval.PlantUntrackedWrites}, 2},
+	{"UntrackedWrites", FocusPast, bugs{planted.UntrackedWrites}, 2},
 	// Followers answer up to 200 ms above the closed timestamp (S24).
-	{"AheadOfClosed", FocusPast, Plant{Requests: eval.PlantAheadOfClosed}, 1},
+	{"AheadOfClosed", FocusPast, bugs{planted.AheadOfClosed}, 1},
 	// Scans do not protect the gaps between the rows that they return (S7).
-	{"OpenGaps", FocusConflicts, Plant{Requests: eval.PlantOpenGaps}, 1},
+	{"OpenGaps", FocusConflicts, bugs{planted.OpenGaps}, 1},
 	// Reads ignore the GC threshold (S25).
-	{"NoThreshold", FocusGarbage, Plant{Requests: eval.PlantNoThreshold}, 1},
+	{"NoThreshold", FocusGarbage, bugs{planted.NoThreshold}, 1},
 	// Writes land on keys that must be absent and are not (S26).
-	{"NoAbsence", FocusIntents, Plant{Requests: eval.PlantNoAbsence}, 1},
+	{"NoAbsence", FocusIntents, bugs{planted.NoAbsence}, 1},
 	// What was written after a savepoint stays when the transaction rolls back to it (S9).
-	{"KeptSavepoints", FocusIntents, Plant{Txn: txn.PlantKeptSavepoints}, 1},
+	{"KeptSavepoints", FocusIntents, bugs{planted.KeptSavepoints}, 1},
 	// Nodes whose disk does not answer keep their leases.
-	{"NoDiskWatch", FocusDisks, Plant{NoDiskWatch: true}, 1},
+	{"NoDiskWatch", FocusDisks, bugs{planted.NoDiskWatch}, 1},
 	// An index is written by some nodes while others, which delete rows, don't know it (S27).
-	{"NoDrain", FocusSchema, Plant{NoDrain: true}, 2},
+	{"NoDrain", FocusSchema, bugs{planted.NoDrain}, 2},
 	// Deleted rows keep their index entries.
-	{"KeptEntries", FocusIntents, Plant{KeptEntries: true}, 1},
+	{"KeptEntries", FocusIntents, bugs{planted.KeptEntries}, 1},
 	// A former leader votes without saying how far it served (S4).
-	{"NoVoteLimit", FocusVotes, Plant{Raftnet: raftnet.PlantNoVoteLimit}, 1},
+	{"NoVoteLimit", FocusVotes, bugs{planted.NoVoteLimit}, 1},
 	// The target of a lease transfer writes below what was read before (S4).
-	{"UnmarkedTransfer", FocusConflicts, Plant{Raftnet: raftnet.PlantUnmarkedTransfer}, 2},
+	{"UnmarkedTransfer", FocusConflicts, bugs{planted.UnmarkedTransfer}, 2},
 	// A refresh leaves out one of the spans that were read (S8).
-	{"PartialRefresh", FocusConflicts, Plant{Txn: txn.PlantPartialRefresh}, 1},
+	{"PartialRefresh", FocusConflicts, bugs{planted.PartialRefresh}, 1},
 	// A parallel commit forgets to list one write in flight (S11).
-	{"ForgottenWrite", FocusSilence, Plant{Txn: txn.PlantForgottenWrite}, 1},
+	{"ForgottenWrite", FocusSilence, bugs{planted.ForgottenWrite}, 1},
 	// Reads miss what was acknowledged by a clock that is ahead (S7).
-	{"NoUncertainty", FocusSilence, Plant{Requests: eval.PlantNoUncertainty}, 1},
+	{"NoUncertainty", FocusSilence, bugs{planted.NoUncertainty}, 1},
 	// Intents that were rolled back are committed with the rest of their transaction (S9).
-	{"KeptRollbacks", FocusIntents, Plant{Requests: eval.PlantKeptRollbacks}, 1},
+	{"KeptRollbacks", FocusIntents, bugs{planted.KeptRollbacks}, 1},
 }
 
 // TestPlanted runs each planted bug's known seed until the checkers find it: a seed does not fix the
-// order of goroutines, so that it may take some runs.
+// order of goroutines, so that it may take some runs. A bug is on in the whole process, so they take turns.
 func TestPlanted(t *testing.T) {
 	if testing.Short() {
 		t.Skip("planted bugs take many runs")
 	}
-	t.Parallel()
-	for _, p := range planted {
+	for _, p := range plants {
 		t.Run(p.name, func(t *testing.T) {
-			t.Parallel()
+			planted.Plant(t, p.bugs...)
 			if isSet("repeat") {
-				measure(t, Options{Seed: p.seed, Focus: p.focus, Plant: p.plant})
+				measure(t, Options{Seed: p.seed, Focus: p.focus, ExpectFault: true})
 				return
 			}
 			for i := range uint64(100) {
@@ -110,12 +111,12 @@ func TestPlanted(t *testing.T) {
 				if *hundredFlag {
 					seed = 1 + i
 				}
-				if r := simulate(t, Options{Seed: seed, Focus: p.focus, Plant: p.plant}); len(r.Faults) > 0 {
+				if r := simulate(t, Options{Seed: seed, Focus: p.focus, ExpectFault: true}); len(r.Faults) > 0 {
 					t.Logf("found by seed %d in run %d: %v", seed, i+1, r.Faults[0])
 					return
 				}
 			}
-			t.Fatalf("100 runs did not find the planted bug %+v", p.plant)
+			t.Fatal("100 runs did not find the planted bug")
 		})
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/sim/check"
 	"github.com/atolldb/atoll/node/txn"
 )
@@ -87,7 +88,6 @@ type rowTxn struct {
 	t    *txn.Txn
 	rng  *rand.Rand // the same numbers in every attempt
 	next int        // the stamp of the next row
-	keep bool       // Plant.KeptEntries
 	seen *check.Tables
 }
 
@@ -97,7 +97,7 @@ func (c *client) rows(p *process) {
 	stamp := c.s.hist.value()
 	var seen *check.Tables
 	o, err := c.outcome(p, txn.Options{Name: "rows", Isolation: level}, func(ctx context.Context, t *txn.Txn) error {
-		r := &rowTxn{t: t, rng: rand.New(rand.NewPCG(seed, 0)), next: 100 * stamp, keep: c.s.opts.Plant.KeptEntries}
+		r := &rowTxn{t: t, rng: rand.New(rand.NewPCG(seed, 0)), next: 100 * stamp}
 		err := r.run(ctx)
 		seen = r.seen
 		return err
@@ -259,7 +259,7 @@ func (r *rowTxn) deleteRange(ctx context.Context, lo, hi int, wait kv.WaitPolicy
 }
 
 func (r *rowTxn) deleteEntry(ctx context.Context, old check.Row) error {
-	if r.keep {
+	if planted.On(planted.KeptEntries) {
 		return nil
 	}
 	return r.t.Delete(ctx, entryKey(old.Unique), kv.Condition{})

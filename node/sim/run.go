@@ -32,7 +32,7 @@ func Run(opts Options) *Report {
 			opts.Length = 40 * time.Second
 		case !opts.Focus.narrow():
 			opts.Length = 20 * time.Second
-		case opts.Plant == (Plant{}):
+		case !opts.ExpectFault:
 			opts.Length = narrowLength
 		default:
 			opts.Length = time.Minute // a planted bug that shows ends it
@@ -97,7 +97,7 @@ func (s *sim) run() {
 }
 
 // foundPlant reports whether a planted bug has shown already: then there is nothing more to learn.
-func (s *sim) foundPlant() bool { return s.opts.Plant != (Plant{}) && s.failed() }
+func (s *sim) foundPlant() bool { return s.opts.ExpectFault && s.failed() }
 
 // Judge checks the histories. It returns every fault of the run.
 func (r *Report) Judge() []error {

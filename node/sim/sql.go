@@ -51,10 +51,10 @@ type sqlStats struct {
 	Compared         int // public indexes, with their table
 }
 
-func startSQL(h *host.Node, log *slog.Logger, noDrain bool) (*sqlLayer, error) {
+func startSQL(h *host.Node, log *slog.Logger) (*sqlLayer, error) {
 	db := session.CatalogDB{DB: h.DB, Clock: h.Clock, Sender: h.Sender}
 	l := &sqlLayer{catalog: catalog.NewManager(catalog.Config{
-		DB: db, Node: h.Identity.Node, Live: h.Agent.Live, Logger: log, KeepDropped: 2 * time.Second, Collectable: h.Store.Collectable, PlantNoDrain: noDrain,
+		DB: db, Node: h.Identity.Node, Live: h.Agent.Live, Logger: log, KeepDropped: 2 * time.Second, Collectable: h.Store.Collectable,
 		OnPublish: func() {
 			for _, id := range h.Directory.Nodes() {
 				if id != h.Identity.Node {

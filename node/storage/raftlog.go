@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/hashicorp/raft"
 )
@@ -182,7 +183,7 @@ func (r *RaftLog) StoreLogs(entries []*raft.Log) error {
 			return err
 		}
 	}
-	if err := r.l.commit(b, !r.l.opts.PlantUnsyncedLog); err != nil {
+	if err := r.l.commit(b, !planted.On(planted.UnsyncedLog)); err != nil {
 		return err
 	}
 	r.mu.Lock()

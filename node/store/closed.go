@@ -8,6 +8,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/store/closedts"
@@ -25,7 +26,7 @@ func (r *rep) closedState() replica.ClosedState {
 		return replica.ClosedState{}
 	}
 	applied := g.AppliedIndex()
-	if r.s.cfg.PlantEarlyFollowers {
+	if planted.On(planted.EarlyFollowers) {
 		applied = math.MaxUint64
 	}
 	ts := r.follows.UpTo(applied)

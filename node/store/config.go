@@ -123,18 +123,6 @@ type Config struct {
 	// RememberIDs, if not 0, is how many command IDs a range remembers; see package group. For the
 	// simulator: all nodes must have the same.
 	RememberIDs int
-	// PlantSkipTermCheck is a bug that the simulator plants (breaks S5). A real node never
-	// sets it.
-	PlantSkipTermCheck bool
-	// Planted are such bugs in the way of requests.
-	Planted eval.Planted
-	// PlantNoDedupLowWater is another one (breaks S12).
-	PlantNoDedupLowWater bool
-	// PlantEarlyFollowers is another one: replicas serve closed timestamps before they have applied
-	// what was written below (breaks S24).
-	PlantEarlyFollowers bool
-	// PlantShortTail is another one: a witness drops what a data replica still needs (breaks S22).
-	PlantShortTail bool
 }
 
 func (c *Config) ensureDefaults() {

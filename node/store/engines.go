@@ -24,8 +24,6 @@ type EngineOptions struct {
 	OnFatal    func(error)
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
-	// PlantUnsyncedLog is a bug that the simulator plants; see storage.Options.
-	PlantUnsyncedLog bool
 }
 
 func (o EngineOptions) dirs() (log, state string) {
@@ -39,7 +37,7 @@ func (o EngineOptions) dirs() (log, state string) {
 // OpenEngines opens or creates the engines in Dir/log and Dir/state.
 func OpenEngines(o EngineOptions) (*Engines, error) {
 	logDir, stateDir := o.dirs()
-	opts := storage.Options{FS: o.FS, Small: o.Small, OnFatal: o.OnFatal, Logger: o.Logger, Registerer: o.Registerer, PlantUnsyncedLog: o.PlantUnsyncedLog}
+	opts := storage.Options{FS: o.FS, Small: o.Small, OnFatal: o.OnFatal, Logger: o.Logger, Registerer: o.Registerer}
 	opts.Dir = logDir
 	log, err := storage.OpenLog(opts)
 	if err != nil {

@@ -220,8 +220,7 @@ func (r *rep) open(log *storage.RaftLog, forgotten bool) (*group.Group, error) {
 		RangeID: r.rangeID, Replica: r.id, Node: c.Node, Witness: r.witness, Empty: r.replica.Load() == nil, State: r.s.state, Log: log,
 		Transport: r.trans, Bind: r.trans.SetRaft, Lease: r.transportLease, Led: r.trans.Led, Events: r,
 		OnLead: r.onLead, OnLost: r.onLost, SendSnapshot: r.sendSnapshot, Forgotten: forgotten, OnForgotten: r.contradicted,
-		OnFatal: c.OnFatal, Logger: c.Logger, ShortLog: c.ShortLog, PlantSkipTermCheck: c.PlantSkipTermCheck,
-		RememberIDs: c.RememberIDs, PlantNoDedupLowWater: c.PlantNoDedupLowWater,
+		OnFatal: c.OnFatal, Logger: c.Logger, ShortLog: c.ShortLog, RememberIDs: c.RememberIDs,
 	})
 }
 
@@ -237,7 +236,7 @@ func (r *rep) initialize(st *group.State) {
 	rr := replica.New(replica.Config{
 		Desc: st.Desc, Node: r.s.cfg.Node, Group: r, Engine: r.s.state, Clock: r.s.cfg.Clock,
 		Sender: &r.s.sender, Admin: r.s, Pushdown: r.s.cfg.Pushdown, Cores: r.s.cfg.Turns, GCThreshold: st.GCThreshold,
-		Closed: r.closedState, Admit: r.admit, Metrics: r.s.replMet, Log: r.s.cfg.Logger, Limits: r.s.cfg.Limits, Pause: r.s.cfg.Pause, Planted: r.s.cfg.Planted,
+		Closed: r.closedState, Admit: r.admit, Metrics: r.s.replMet, Log: r.s.cfg.Logger, Limits: r.s.cfg.Limits, Pause: r.s.cfg.Pause,
 	})
 	if r.quarantineOf(&st.Desc) != kv.Trusted {
 		r.inQuarantine.Store(true)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
 	"github.com/atolldb/atoll/node/replica/group"
@@ -306,7 +307,7 @@ func (s *Store) truncateWitness(ctx context.Context, r *rep) error {
 	if st.Bytes > softTail || s.cfg.ShortLog > 0 {
 		upTo = max(upTo, two)
 	}
-	if s.cfg.PlantShortTail {
+	if planted.On(planted.ShortTail) {
 		upTo = st.Durable
 	}
 	if forced := s.overTheLimit(&st); forced > upTo {

@@ -10,6 +10,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 // Commit makes the transaction's writes visible, durable and final, all or none. After a
@@ -105,7 +106,7 @@ func (t *Txn) finish(ts hlc.Timestamp) error {
 // awaitRead is the commit wait of a read at ts (S1). The read may have seen a version that is ahead of all
 // clocks. Its client must not learn of it while a new snapshot on another node could still miss it.
 func (t *Txn) awaitRead(ctx context.Context, ts hlc.Timestamp) error {
-	if !t.opts.ReadTimestamp.IsEmpty() || t.db.has(PlantNoReadWait) || t.db.awaitClock(ctx, ts) {
+	if !t.opts.ReadTimestamp.IsEmpty() || planted.On(planted.NoReadWait) || t.db.awaitClock(ctx, ts) {
 		return nil
 	}
 	if err := ctx.Err(); err != nil {
@@ -116,7 +117,7 @@ func (t *Txn) awaitRead(ctx context.Context, ts hlc.Timestamp) error {
 
 // awaitClock waits until the clock has reached ts. It returns false if ctx ends or commitTimeout passes first.
 func (db *DB) awaitClock(ctx context.Context, ts hlc.Timestamp) bool {
-	if ts.LessEq(db.clock.Now()) || db.has(PlantNoCommitWait) {
+	if ts.LessEq(db.clock.Now()) || planted.On(planted.NoCommitWait) {
 		return true
 	}
 	db.met.commitWaits.Inc()
@@ -189,7 +190,7 @@ func (t *Txn) commitWrites(ctx context.Context) (hlc.Timestamp, error) {
 	return hlc.Timestamp{}, t.fail(ctx, &kv.RetryError{Reason: kv.RetryWriteTooOld, Detail: "the commit timestamp moved too often"})
 }
 
-// plantedAhead is by how much commits lie ahead of the clock under PlantNoCommitWait.
+// plantedAhead is by how much commits lie ahead of the clock under planted.NoCommitWait.
 const plantedAhead = 50 * time.Millisecond
 
 // prepareTimestamp brings the read timestamp up to the write timestamp where the level
@@ -204,7 +205,7 @@ func (t *Txn) prepareTimestamp(ctx context.Context) error {
 	}
 	if free && !t.everFlushed {
 		now := t.db.clock.Now()
-		if t.db.has(PlantNoCommitWait) {
+		if planted.On(planted.NoCommitWait) {
 			now = now.Add(plantedAhead)
 		}
 		if deadline := t.deadline(); deadline.IsEmpty() || now.Less(deadline) {
@@ -471,7 +472,7 @@ func (t *Txn) commitParallel(ctx context.Context, plan *commitPlan) (hlc.Timesta
 		Commit: true, AllReadsHere: allReadsHere, ReadSpans: readSpans,
 		InFlight: inFlight, LockSpans: t.locks.list, Deadline: t.deadline(), Locks: t.granted,
 	}
-	if t.db.has(PlantForgottenWrite) && len(inFlight) > 1 {
+	if planted.On(planted.ForgottenWrite) && len(inFlight) > 1 {
 		end.InFlight = inFlight[:len(inFlight)-1]
 	}
 	if err := ctx.Err(); err != nil {

@@ -80,8 +80,6 @@ type Config struct {
 	Clock  *hlc.Clock
 	// BufferLimit and BuffersLimit, if not 0, replace the defaults (tests).
 	BufferLimit, BuffersLimit int
-	// Planted are bugs of the simulator's. A real node never has any.
-	Planted Planted
 	// ReadClocks forwards Clock to what the clocks of all nodes showed after the call began. It
 	// returns false if a node that may have acknowledged a write is missing. nil: always false.
 	ReadClocks func(context.Context) bool
@@ -98,7 +96,6 @@ type DB struct {
 	// What the write buffers of all transactions may take together, and take.
 	buffersLimit int64
 	buffered     atomic.Int64
-	planted      Planted
 	readClocks   func(context.Context) bool
 	log          *slog.Logger
 	met          metrics
@@ -120,8 +117,7 @@ func NewDB(cfg Config) *DB {
 	if cfg.Sender == nil || cfg.Clock == nil {
 		panic("txn: Config.Sender and Config.Clock are required")
 	}
-	db := &DB{sender: cfg.Sender, clock: cfg.Clock, limit: cfg.BufferLimit, planted: cfg.Planted,
-		readClocks: cfg.ReadClocks, log: cfg.Logger}
+	db := &DB{sender: cfg.Sender, clock: cfg.Clock, limit: cfg.BufferLimit, readClocks: cfg.ReadClocks, log: cfg.Logger}
 	if db.readClocks == nil {
 		db.readClocks = func(context.Context) bool { return false }
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 // maxForwardReads bounds the reads that are looked through before each batch.
@@ -78,7 +79,7 @@ func (t *Txn) uncovered(out []keys.Span) (_ []keys.Span, left bool) {
 		return t.reads.list, false
 	}
 	reads := t.reads.list
-	if t.db.has(PlantPartialRefresh) && len(reads) > 1 {
+	if planted.On(planted.PartialRefresh) && len(reads) > 1 {
 		reads = reads[:len(reads)-1]
 	}
 	for _, s := range reads {
@@ -135,7 +136,7 @@ func (t *Txn) sendRefresh(ctx context.Context, spans []keys.Span, from, to hlc.T
 
 func (t *Txn) sendRefreshes(ctx context.Context, reqs []kv.Request, to hlc.Timestamp) error {
 	t.db.met.refreshes.Inc()
-	if t.db.has(PlantSkipRefresh) {
+	if planted.On(planted.SkippedRefresh) {
 		return nil
 	}
 	p := *t.proto(t.seq)

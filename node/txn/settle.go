@@ -6,6 +6,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 // Steady says that the transaction reads more than once at one timestamp: its first read settles
@@ -33,7 +34,7 @@ func (t *Txn) Settle(ctx context.Context, patient bool) error {
 	t.db.met.settled.Inc()
 	clock := t.db.clock
 	began := hlc.Timestamp{WallNanos: clock.PhysicalNow().UnixNano()}
-	settled := t.db.readClocks(ctx) || t.db.has(PlantIgnoredSilence)
+	settled := t.db.readClocks(ctx) || planted.On(planted.IgnoredSilence)
 	if !settled && patient {
 		if err := clock.WaitPast(ctx, began.Add(clock.MaxOffset())); err != nil {
 			return err

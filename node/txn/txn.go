@@ -10,6 +10,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 type state uint8
@@ -364,7 +365,7 @@ func (t *Txn) Unlock(ctx context.Context, key keys.Key) error {
 }
 
 func (t *Txn) rollbackTo(ctx context.Context, seq int32) error {
-	if seq >= t.seq || t.db.has(PlantKeptSavepoints) {
+	if seq >= t.seq || planted.On(planted.KeptSavepoints) {
 		return nil
 	}
 	if err := t.findLanded(ctx, seq); err != nil {

@@ -28,7 +28,7 @@ const maxLives = 64
 
 func newLife() uint64 { return max(rand.Uint64(), 1) }
 
-// PlantSameLife makes an empty table pass for the one before it, as all of them that do this.
+// PlantSameLife makes an empty table pass for the one before it. It is the bug planted.UnprovedLocks.
 func (t *LockTable) PlantSameLife() { t.lives = []life{{id: 1}} }
 
 // Claims appends what says who grants the locks of span, one claim for each life. EndKey must be set.

@@ -9,6 +9,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/mvcc"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
 	"github.com/atolldb/atoll/node/storage"
 )
@@ -52,7 +53,6 @@ type Env struct {
 	LocalResolve            int
 	ResolveKeys             int64 // looked at by resolutions
 	ClearKeys               int64 // looked at by a clear
-	Planted                 Planted
 
 	rw        *storage.Batch // nil for reads
 	bytes     int64          // returned so far
@@ -304,7 +304,7 @@ func (e *Env) writeTimestamp() hlc.Timestamp {
 }
 
 func (e *Env) uncertaintyLimit() hlc.Timestamp {
-	if e.Planted.Has(PlantNoUncertainty) {
+	if planted.On(planted.NoUncertainty) {
 		return hlc.Timestamp{}
 	}
 	if e.Txn != nil {

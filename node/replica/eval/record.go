@@ -8,6 +8,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/mvcc"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/concurrency"
 	"github.com/atolldb/atoll/node/storage"
 )
@@ -60,7 +61,7 @@ func (e *Env) mayCreate(definite bool) error {
 // fate is what others have done to the batch's own transaction, which has no record.
 func (e *Env) fate() concurrency.Fate {
 	fate := e.TSCache.Fate(&e.Txn.TxnMeta)
-	if e.Planted.Has(PlantReturnFromAbort) {
+	if planted.On(planted.ReturnFromAbort) {
 		fate.Ended, fate.MayBeEnded = false, false
 	}
 	return fate
@@ -130,7 +131,7 @@ func (e *Env) queryIntent(r *kv.QueryIntentRequest, res *Result) (kv.Response, e
 		// The next leaseholder's low-water mark (S4) must cover the mark made here.
 		return nil, errAboveReadLimit(r.Txn.WriteTimestamp)
 	}
-	if !e.Planted.Has(PlantUnmarkedWrites) {
+	if !planted.On(planted.UnmarkedWrites) {
 		res.Reads = append(res.Reads, Read{Span: keys.Span{Key: r.Key}, TS: r.Txn.WriteTimestamp})
 	}
 	return &kv.QueryIntentResponse{}, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/mvcc"
+	"github.com/atolldb/atoll/node/planted"
 )
 
 type hlcTimestamp = hlc.Timestamp
@@ -19,7 +20,10 @@ var errNotOnePhase = errors.New("eval: not in one phase")
 // write puts one value, as an intent or, outside a transaction and in one phase, as a version.
 func (e *Env) write(key keys.Key, value []byte, del bool, o mvcc.PutOptions, res *Result) error {
 	var landed hlc.Timestamp
-	o.Txn, o.Stats, o.Landed, o.Cond = e.Txn, &res.Stats, &landed, e.Planted.condition(o.Cond)
+	o.Txn, o.Stats, o.Landed = e.Txn, &res.Stats, &landed
+	if planted.On(planted.NoAbsence) && o.Cond.MustBeAbsent {
+		o.Cond = kv.Condition{}
+	}
 	intent, err := mvcc.Put(e.rw, key, e.writeTimestamp(), value, del, o)
 	if err == nil && intent == nil && e.collected(e.writeTimestamp()) {
 		// A deletion above the write may have been collected: it must not land below it.
@@ -191,7 +195,7 @@ func (e *Env) resolveIntent(r *kv.ResolveIntentRequest, res *Result) (kv.Respons
 		return &kv.ResolveIntentResponse{}, nil
 	}
 	resolution := res.resolution(&r.Txn, r.Status, r.IgnoredSeqs)
-	if e.Planted.Has(PlantKeptRollbacks) {
+	if planted.On(planted.KeptRollbacks) {
 		resolution.IgnoredSeqs = nil
 	}
 	resolution.Room = func(n int) bool { return e.rw.Empty() || e.rw.Len()+n <= maxBatchBytes*3/4 }

@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
 	"github.com/atolldb/atoll/node/storage"
 )
@@ -44,16 +45,12 @@ type Events interface {
 // fsm applies a range's log to the state engine. Each batch of entries becomes one batch
 // of the engine together with the applied position (S16).
 type fsm struct {
-	state  *storage.StateEngine
-	events Events
-	fatal  func(error)
-	// skipTermCheck is the fault that the simulator plants to see that its checkers bite (S5).
-	skipTermCheck bool
-	// skipDedupLowWater is another one: old commands are applied though their ID is forgotten (S12).
-	skipDedupLowWater bool
-	remember          int // IDs; 0: the default
-	self              raft.ServerID
-	witness           bool // only structure is applied (S22)
+	state    *storage.StateEngine
+	events   Events
+	fatal    func(error)
+	remember int // IDs; 0: the default
+	self     raft.ServerID
+	witness  bool // only structure is applied (S22)
 
 	appliedTerm  atomic.Uint64          // of the newest applied entry, for the lease (S2 c)
 	preceding    atomic.Uint64          // the highest term of an applied entry below that which another replica led
@@ -110,7 +107,7 @@ func (f *fsm) lookup(id raftcmd.ID) (outcome []byte, applied bool, dedupLowWater
 	f.mu.RLock()
 	defer f.mu.RUnlock()
 	a, ok := f.ids.byID[id]
-	if dedupLowWater = f.ids.dedupLowWater; f.skipDedupLowWater {
+	if dedupLowWater = f.ids.dedupLowWater; planted.On(planted.NoDedupLowWater) {
 		dedupLowWater = 0
 	}
 	return a.outcome, ok, dedupLowWater
@@ -270,7 +267,7 @@ func (a *application) commands(l *raft.Log) (any, error) {
 				continue
 			}
 			// REQUIRES: S12
-			if !c.NoIssueTime && a.f.ids.expired(c.IssuedAt) && !a.f.skipDedupLowWater {
+			if !c.NoIssueTime && a.f.ids.expired(c.IssuedAt) && !planted.On(planted.NoDedupLowWater) {
 				outs[i].rejected = fmt.Sprintf("issued at %d, commands issued up to %d are forgotten", c.IssuedAt, a.f.ids.dedupLowWater)
 				continue
 			}
@@ -294,7 +291,7 @@ func (a *application) commands(l *raft.Log) (any, error) {
 // reject returns why a command must not be applied; every replica says the same (S17).
 func (f *fsm) reject(c *raftcmd.Command, term uint64) string {
 	switch {
-	case c.Term != term && !f.skipTermCheck:
+	case c.Term != term && !planted.On(planted.SkippedTermCheck):
 		// REQUIRES: S5
 		return fmt.Sprintf("evaluated in term %d, appended in term %d", c.Term, term)
 	case c.Split != nil && (c.Split.Left.Generation != f.st.Desc.Generation+1 || !c.Split.Left.Start.Equal(f.st.Desc.Start) ||

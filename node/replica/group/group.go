@@ -90,15 +90,9 @@ type Config struct {
 	// ShortLog, if not 0, is how many entries stay in the log, for whomever: the simulator wants
 	// followers that need snapshots.
 	ShortLog uint64
-	// PlantSkipTermCheck is a bug that the simulator plants (breaks S5). A real node never
-	// sets it.
-	PlantSkipTermCheck bool
 	// RememberIDs, if not 0, is how many command IDs the range remembers (S12). All replicas must
 	// have the same: only the simulator sets it.
 	RememberIDs int
-	// PlantNoDedupLowWater is another bug: commands are applied though they may be late tries of
-	// forgotten ones (breaks S12).
-	PlantNoDedupLowWater bool
 }
 
 // Group is one replica's raft group.
@@ -144,8 +138,8 @@ func Open(cfg Config) (*Group, error) {
 	if fatal == nil {
 		fatal = func(err error) { panic(err) }
 	}
-	g.fsm = &fsm{state: cfg.State, events: cfg.Events, fatal: fatal, skipTermCheck: cfg.PlantSkipTermCheck,
-		skipDedupLowWater: cfg.PlantNoDedupLowWater, remember: cfg.RememberIDs, self: ServerID(cfg.Node, cfg.Replica), witness: cfg.Witness, led: cfg.Led}
+	g.fsm = &fsm{state: cfg.State, events: cfg.Events, fatal: fatal, remember: cfg.RememberIDs,
+		self: ServerID(cfg.Node, cfg.Replica), witness: cfg.Witness, led: cfg.Led}
 	var err error
 	if cfg.Empty {
 		g.fsm.ids = newIDs(cfg.RangeID, cfg.RememberIDs)

@@ -2,7 +2,6 @@ package group
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -33,69 +32,64 @@ func (n *testNode) propose(c *raftcmd.Command) error {
 	return err
 }
 
-// A late try of a command that the range has forgotten is rejected, on every replica, after a
-// crash, from a snapshot, and on both sides of a split (S12, S20). Without the rule it is applied
-// a second time.
-func TestForgottenCommandsAreRejected(t *testing.T) {
-	for _, planted := range []bool{false, true} {
-		t.Run(fmt.Sprintf("planted=%t", planted), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				c := newTestClusterWith(t, 3, func(cfg *Config) { cfg.RememberIDs, cfg.PlantNoDedupLowWater = 32, planted })
-				l := c.leader()
-				require.NoError(t, l.propose(l.commandAt(1, "k", "first")))
-				require.NoError(t, l.put("k", "second"))
-				for i := 2; i < 60; i++ {
-					require.NoError(t, l.propose(l.commandAt(i, "other", "x")))
-				}
-				late := l.commandAt(1, "k", "first")
-				err := l.propose(late)
-				if planted {
-					require.NoError(t, err)
-					require.Equal(t, "first", l.get("k"), "the rule's absence must show")
-					c.close()
-					return
-				}
-				require.ErrorIs(t, err, ErrRejected)
-				require.Equal(t, "second", l.get("k"))
-
-				_, applied, dedupLowWater := l.g.LookupCommand(late.ID)
-				require.False(t, applied)
-				require.NotZero(t, dedupLowWater)
-				unseen := l.commandAt(1, "k", "never seen, but as old")
-				unseen.ID, unseen.IssuedAt = commandID(500), dedupLowWater
-				require.ErrorIs(t, l.propose(unseen), ErrRejected)
-				require.NoError(t, l.propose(l.commandAt(1000, "k", "young")))
-
-				c.settle()
-				l.crash(rand.New(rand.NewPCG(3, 4)))
-				l = c.leader()
-				_, _, again := l.g.LookupCommand(late.ID)
-				require.GreaterOrEqual(t, again, dedupLowWater)
-				require.ErrorIs(t, l.propose(late), ErrRejected)
-
-				// A replica that came by a snapshot says the same.
-				n := c.add(9)
-				n.open()
-				require.NoError(t, l.g.ChangeConfig(t.Context(), AddLearner, ServerID(9, 9), 0))
-				c.settle()
-				_, _, there := n.g.LookupCommand(late.ID)
-				require.Equal(t, again, there)
-
-				left, right := c.desc.Clone(), c.desc.Clone()
-				left.End, left.Generation = keys.Key("m"), 2
-				right.RangeID, right.Start, right.Generation = 8, keys.Key("m"), 2
-				require.NoError(t, l.propose(&raftcmd.Command{Split: &raftcmd.SplitTrigger{Left: left, Right: right}}))
-				c.settle()
-				for _, n := range c.nodes {
-					ids, err := loadIDs(n.state, 8, 32)
-					require.NoError(t, err)
-					require.Greater(t, ids.dedupLowWater, again, "what the right side did not inherit has expired there")
-					require.Len(t, ids.byID, 32/inheritedPart)
-				}
-				c.close()
-			})
-		})
+// forgetFirstCommand starts a range and makes it forget command 1, which wrote "first" to the key "k".
+// The key now holds "second".
+func forgetFirstCommand(t *testing.T) (*testCluster, *testNode) {
+	c := newTestClusterWith(t, 3, func(cfg *Config) { cfg.RememberIDs = 32 })
+	l := c.leader()
+	require.NoError(t, l.propose(l.commandAt(1, "k", "first")))
+	require.NoError(t, l.put("k", "second"))
+	for i := 2; i < 60; i++ {
+		require.NoError(t, l.propose(l.commandAt(i, "other", "x")))
 	}
+	return c, l
+}
+
+// A late try of a command that the range has forgotten is rejected, on every replica, after a
+// crash, from a snapshot, and on both sides of a split (S12, S20).
+func TestForgottenCommandsAreRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, l := forgetFirstCommand(t)
+		late := l.commandAt(1, "k", "first")
+		require.ErrorIs(t, l.propose(late), ErrRejected)
+		require.Equal(t, "second", l.get("k"))
+
+		_, applied, dedupLowWater := l.g.LookupCommand(late.ID)
+		require.False(t, applied)
+		require.NotZero(t, dedupLowWater)
+		unseen := l.commandAt(1, "k", "never seen, but as old")
+		unseen.ID, unseen.IssuedAt = commandID(500), dedupLowWater
+		require.ErrorIs(t, l.propose(unseen), ErrRejected)
+		require.NoError(t, l.propose(l.commandAt(1000, "k", "young")))
+
+		c.settle()
+		l.crash(rand.New(rand.NewPCG(3, 4)))
+		l = c.leader()
+		_, _, again := l.g.LookupCommand(late.ID)
+		require.GreaterOrEqual(t, again, dedupLowWater)
+		require.ErrorIs(t, l.propose(late), ErrRejected)
+
+		// A replica that came by a snapshot says the same.
+		n := c.add(9)
+		n.open()
+		require.NoError(t, l.g.ChangeConfig(t.Context(), AddLearner, ServerID(9, 9), 0))
+		c.settle()
+		_, _, there := n.g.LookupCommand(late.ID)
+		require.Equal(t, again, there)
+
+		left, right := c.desc.Clone(), c.desc.Clone()
+		left.End, left.Generation = keys.Key("m"), 2
+		right.RangeID, right.Start, right.Generation = 8, keys.Key("m"), 2
+		require.NoError(t, l.propose(&raftcmd.Command{Split: &raftcmd.SplitTrigger{Left: left, Right: right}}))
+		c.settle()
+		for _, n := range c.nodes {
+			ids, err := loadIDs(n.state, 8, 32)
+			require.NoError(t, err)
+			require.Greater(t, ids.dedupLowWater, again, "what the right side did not inherit has expired there")
+			require.Len(t, ids.byID, 32/inheritedPart)
+		}
+		c.close()
+	})
 }
 
 // The right side of a split inherits the newest commands, and a low-water mark that covers the others. It

@@ -34,9 +34,6 @@ type Config struct {
 	// SpaceShort reports whether a disk is nearly full: nothing that was dropped is kept then. nil: never.
 	SpaceShort func() bool
 	Registerer prometheus.Registerer
-	// PlantNoDrain is a bug that the simulator plants: schema changes do not wait for nodes that use older
-	// versions (breaks S27).
-	PlantNoDrain bool
 }
 
 // Manager is a node's cache of descriptors and its promise about them (see leaseRecord).

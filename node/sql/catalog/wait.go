@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/hlc"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/jackc/pgerrcode"
 )
@@ -22,7 +23,7 @@ const maxChangeLog = 1000
 // relies on it must commit at or after it. c, if not nil, is whose transaction waits: it fails if it
 // is the victim of a deadlock.
 func (m *Manager) waitForVersion(ctx context.Context, c *Collection, u use) (hlc.Timestamp, error) {
-	if u.version <= 1 || m.cfg.PlantNoDrain {
+	if u.version <= 1 || planted.On(planted.NoDrain) {
 		return hlc.Timestamp{}, nil
 	}
 	var w *waiter
