@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
@@ -44,6 +45,14 @@ func (s *mapSender) Send(_ context.Context, ba *kv.BatchRequest) (*kv.BatchRespo
 			}
 			s.m[string(r.Key)] = kv.KeyValue{Value: r.Value, Version: hlc.Timestamp{WallNanos: s.ts}}
 			br.Responses = append(br.Responses, &kv.PutResponse{})
+		case *kv.ScanRequest:
+			resp := &kv.ScanResponse{}
+			for k, v := range s.m {
+				if r.Span.Contains(keys.Key(k)) {
+					resp.Rows = append(resp.Rows, v)
+				}
+			}
+			br.Responses = append(br.Responses, resp)
 		case *kv.IncrementRequest:
 			var n int64
 			if v, ok := s.m[string(r.Key)]; ok {
@@ -397,6 +406,8 @@ func FuzzDecode(f *testing.F) {
 	p := Plan{ClusterID: "x", CreatedAt: 1, Members: []NodeInfo{n}}
 	id := Identity{ClusterID: "x", Node: 1}
 	f.Add(n.Encode())
+	f.Add(encodeJoin(n, clusterversion.Binary()))
+	f.Add(versions{Reads: clusterversion.Binary(), Active: 1, Required: 2, Held: true}.encode())
 	f.Add((&proposal{Plan: p, Self: 1}).encode())
 	f.Add((&status{Info: n, Identity: &id, Plan: &p}).encode())
 	f.Add((&admission{Identity: id, Directory: []NodeInfo{n}}).encode())
@@ -415,6 +426,12 @@ func FuzzDecode(f *testing.F) {
 		_, _ = decodeAdmission(b)
 		_, _ = decodeIdentity(b)
 		_, _ = decodeInfos(b)
+		_, _, _ = decodeJoin(b)
+		if v, err := decodeVersions(b); err == nil {
+			again, err := decodeVersions(v.encode())
+			require.NoError(t, err)
+			require.Equal(t, v, again)
+		}
 	})
 }
 

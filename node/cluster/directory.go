@@ -184,16 +184,21 @@ func (d *Directory) Update(ctx context.Context, s kv.Sender, id keys.NodeID, cha
 		}
 		n.ID, n.Version = id, n.Version+1
 		_, err = sendOne[*kv.PutResponse](ctx, s, &kv.PutRequest{Key: key, Value: n.Encode(), Cond: kv.Condition{Check: true, Seen: got.Version}})
-		var retry *kv.RetryError
-		var old *kv.WriteTooOldError
-		if (errors.As(err, &retry) || errors.As(err, &old)) && try < updateTries {
-			continue // somebody else changed it
+		if changedMeanwhile(err) && try < updateTries {
+			continue
 		}
 		if err != nil {
 			return n, fmt.Errorf("cluster: writing the directory entry of node %d: %w", id, err)
 		}
 		return n, d.Merge(n)
 	}
+}
+
+// changedMeanwhile reports whether a conditional write failed because somebody else wrote the key.
+func changedMeanwhile(err error) bool {
+	var retry *kv.RetryError
+	var old *kv.WriteTooOldError
+	return errors.As(err, &retry) || errors.As(err, &old)
 }
 
 // sendOne sends a single request and returns its answer.
@@ -335,8 +340,11 @@ func (s *Service) Close() {
 
 // onJoin admits a node: it gets an ID that was never used and an entry in the directory.
 func (s *Service) onJoin(ctx context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
-	info, err := DecodeNodeInfo(payload)
+	info, reads, err := decodeJoin(payload)
 	if err != nil {
+		return nil, err
+	}
+	if _, err := s.admissible(ctx, reads); err != nil { // before it leaves an entry behind
 		return nil, err
 	}
 	for _, n := range s.dir.All() {
@@ -360,8 +368,14 @@ func (s *Service) onJoin(ctx context.Context, _ keys.NodeID, payload []byte) ([]
 	if err != nil {
 		return nil, err
 	}
+	// REQUIRES: S30. The version is read after the entry is written: see version.go.
+	v, err := s.admissible(ctx, reads)
+	if err != nil {
+		// The node never learns this ID. Its entry would keep the version from rising.
+		return nil, errors.Join(err, s.dir.SetState(ctx, s.sender, id, Decommissioned))
+	}
 	s.spread(n)
-	a := admission{Identity: Identity{ClusterID: s.id.ClusterID, Node: id}, Directory: s.dir.All()}
+	a := admission{Identity: Identity{ClusterID: s.id.ClusterID, Node: id}, Directory: s.dir.All(), Versions: v}
 	return a.encode(), nil
 }
 

@@ -17,4 +17,9 @@
 // The truth is in the system keys keys.NodeDirectory(id); every node keeps a synced copy,
 // spread by gossip, so that it finds the others before any range serves. The higher Version
 // of an entry wins.
+//
+// # Cluster version (S30)
+//
+// VersionGate raises the version once every node's store refuses older binaries. version.go has
+// the steps, and why no joining node slips through.
 package cluster

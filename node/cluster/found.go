@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
 )
@@ -107,8 +108,13 @@ func Init(ctx context.Context, net AddrCaller, clusterID string, addrs []string,
 	}
 	for i, addr := range addrs {
 		pr := proposal{Plan: *p, Self: p.Members[i].ID}
-		if _, err := call(ctx, net, addr, rpc.MethodInitPropose, pr.encode()); err != nil {
+		reply, err := call(ctx, net, addr, rpc.MethodInitPropose, pr.encode())
+		if err != nil {
 			return nil, fmt.Errorf("cluster: init: node at %s refuses the plan: %w", addr, err)
+		}
+		// S30: a binary from before cluster versions accepts any plan, and answers with nothing.
+		if len(reply) == 0 && p.ClusterVersion != 0 {
+			return nil, refuse("the node at %s does not read cluster version %d; start all nodes with the same release and empty stores", addr, p.ClusterVersion)
 		}
 	}
 	var errs []error
@@ -198,6 +204,13 @@ func choosePlan(clusterID string, addrs []string, all []*status, verifier string
 		return bound, nil
 	}
 	p := &Plan{ClusterID: clusterID, CreatedAt: time.Now().UnixNano(), Verifier: verifier}
+	version, err := commonVersion(addrs, all)
+	if err != nil {
+		return nil, err
+	}
+	if version > clusterversion.Baseline {
+		p.ClusterVersion = version
+	}
 	for i, s := range all {
 		m := s.Info
 		m.ID, m.Version = keys.NodeID(i+1), 1
@@ -246,17 +259,18 @@ type Result struct {
 	Directory []NodeInfo
 }
 
-// Serve registers the handlers that init calls. Call it on every start, so that repeating
-// init is answered.
+// Serve registers the handlers that init calls, and the one for cluster versions. Call it on
+// every start, so that repeating init is answered.
 func (a *Admission) Serve() {
 	a.once.Do(func() { a.founded = make(chan struct{}, 1) })
 	a.Net.Handle(rpc.MethodInitStatus, a.onStatus)
 	a.Net.Handle(rpc.MethodInitPropose, a.onPropose)
 	a.Net.Handle(rpc.MethodInitCommit, a.onCommit)
+	a.Net.Handle(rpc.MethodClusterVersion, a.Local.onVersion)
 }
 
 func (a *Admission) onStatus(context.Context, keys.NodeID, []byte) ([]byte, error) {
-	s := &status{Info: a.Self}
+	s := &status{Info: a.Self, Versions: versions{Reads: a.Local.reads}}
 	id, ok, err := a.Local.Identity()
 	if err != nil {
 		return nil, err
@@ -276,7 +290,10 @@ func (a *Admission) onPropose(_ context.Context, _ keys.NodeID, payload []byte) 
 	if err != nil {
 		return nil, err
 	}
-	return nil, a.Local.accept(&p.Plan, p.Self)
+	if err := a.Local.accept(&p.Plan, p.Self); err != nil {
+		return nil, err
+	}
+	return versions{Reads: a.Local.reads}.encode(), nil
 }
 
 func (a *Admission) onCommit(_ context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
@@ -308,6 +325,8 @@ func (a *Admission) Wait(ctx context.Context) (Result, error) {
 			a.askMembers(ctx, p)
 		} else if r, err := a.tryJoin(ctx); err == nil {
 			return r, nil
+		} else if errors.Is(err, clusterversion.ErrOutside) {
+			return Result{}, err
 		} else if n%20 == 0 && a.Logger != nil {
 			a.Logger.Info("waiting to be founded by init or admitted by a node of the cluster", "join", a.Join, "err", err)
 		}
@@ -355,7 +374,11 @@ func (a *Admission) tryJoin(ctx context.Context) (Result, error) {
 			continue
 		}
 		var b []byte
-		if b, err = call(ctx, a.Net, addr, rpc.MethodJoin, a.Self.Encode()); err != nil {
+		b, err = call(ctx, a.Net, addr, rpc.MethodJoin, encodeJoin(a.Self, a.Local.reads))
+		if remote, ok := errors.AsType[*rpc.RemoteError](err); ok && remote.Code == codeOutside {
+			return Result{}, &outsideError{addr, remote.Msg}
+		}
+		if err != nil {
 			continue
 		}
 		adm, e := decodeAdmission(b)
@@ -363,7 +386,7 @@ func (a *Admission) tryJoin(ctx context.Context) (Result, error) {
 			err = e
 			continue
 		}
-		if err = a.Local.admit(adm.Identity); err != nil {
+		if err = a.Local.admit(adm.Identity, adm.Versions); err != nil {
 			return Result{}, err
 		}
 		return Result{Identity: adm.Identity, Directory: adm.Directory}, nil

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
@@ -21,6 +23,7 @@ const (
 	promiseKey  = "c/promise"
 	clockKey    = "c/clock"
 	refusedKey  = "c/refused"
+	versionKey  = "c/version"
 	runsKey     = "c/runs"
 	heardKey    = "c/positions" // c/heard was something else
 	bootsPrefix = "c/boots/"
@@ -38,6 +41,9 @@ type Local struct {
 	log *storage.LogEngine
 	mu  sync.Mutex // of identity and plan, which exclude each other's change
 
+	reads  clusterversion.Range // of this binary
+	active atomic.Uint32        // see Version
+
 	runs    string     // of this store, see nextRun
 	heardMu sync.Mutex // never held over a sync: heartbeats come here
 	heard   map[keys.NodeID]heard
@@ -47,7 +53,7 @@ var _ rpc.BootRegistry = (*Local)(nil)
 
 // NewLocal returns the local records in a log engine.
 func NewLocal(log *storage.LogEngine) *Local {
-	return &Local{log: log, heard: map[keys.NodeID]heard{}}
+	return &Local{log: log, reads: clusterversion.Binary(), heard: map[keys.NodeID]heard{}}
 }
 
 // Identity returns the node's identity, if it has one.
@@ -60,17 +66,23 @@ func (l *Local) Identity() (Identity, bool, error) {
 	return id, err == nil, err
 }
 
-// setIdentity stores the identity, once and for all. mu is held.
-func (l *Local) setIdentityLocked(id Identity) error {
+// setIdentity stores the identity, once and for all, and the active cluster version with it. mu is held.
+func (l *Local) setIdentityLocked(id Identity, active clusterversion.Version) error {
 	have, ok, err := l.Identity()
 	if err != nil {
 		return err
 	}
-	if ok && have != id {
+	if ok && have == id {
+		return nil
+	}
+	if ok {
 		return fmt.Errorf("cluster: this store is node %d of cluster %q and can't become node %d of %q; use an empty store",
 			have.Node, have.ClusterID, id.Node, id.ClusterID)
 	}
-	return l.log.SetLocal([]byte(identityKey), id.encode())
+	l.active.Store(uint32(active)) // first: the node starts as soon as it sees its identity
+	return l.log.UpdateLocal(func(u *storage.LocalUpdate) error {
+		return errors.Join(u.Set([]byte(identityKey), id.encode()), u.Set([]byte(versionKey), encodeUint(uint64(active))))
+	})
 }
 
 // NextBoot raises the boot counter, synced, and returns it. Call it once per process,
@@ -207,6 +219,9 @@ func (l *Local) accept(p *Plan, self keys.NodeID) error {
 		}
 		return nil
 	}
+	if err := l.require(orBaseline(p.ClusterVersion)); err != nil {
+		return err
+	}
 	pr := proposal{Plan: *p, Self: self}
 	return l.log.SetLocal([]byte(planKey), pr.encode())
 }
@@ -223,11 +238,11 @@ func (l *Local) commit(clusterID string) (*Plan, Identity, error) {
 		return nil, Identity{}, fmt.Errorf("cluster: no plan of cluster %q was accepted here; run init again", clusterID)
 	}
 	id := Identity{ClusterID: p.ClusterID, Node: self}
-	return p, id, l.setIdentityLocked(id)
+	return p, id, l.setIdentityLocked(id, orBaseline(p.ClusterVersion))
 }
 
-// admit gives the node the identity that a founded cluster handed it.
-func (l *Local) admit(id Identity) error {
+// admit gives the node the identity that a founded cluster handed it, and that cluster's versions.
+func (l *Local) admit(id Identity, v versions) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p, _, err := l.Plan(); err != nil {
@@ -235,5 +250,11 @@ func (l *Local) admit(id Identity) error {
 	} else if p != nil {
 		return fmt.Errorf("%w: cluster %q, as a founding member", ErrOtherPlan, p.ClusterID)
 	}
-	return l.setIdentityLocked(id)
+	if err := l.reads.Check(orBaseline(v.Active)); err != nil {
+		return err
+	}
+	if err := l.require(orBaseline(v.Required)); err != nil {
+		return err
+	}
+	return l.setIdentityLocked(id, orBaseline(v.Active))
 }

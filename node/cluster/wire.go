@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/wire"
 )
@@ -171,6 +172,9 @@ type Plan struct {
 	Members   []NodeInfo
 	// Verifier is the first user's SCRAM-SHA-256 verifier; empty: no password.
 	Verifier string
+	// ClusterVersion is the first active version. It is zero for the baseline, so that older
+	// binaries encode such a plan alike.
+	ClusterVersion clusterversion.Version
 }
 
 func (p *Plan) append(b []byte) []byte {
@@ -179,7 +183,8 @@ func (p *Plan) append(b []byte) []byte {
 	for i := range p.Members {
 		b = wire.AppendBytes(b, 3, p.Members[i].append(nil))
 	}
-	return wire.AppendString(b, 4, p.Verifier)
+	b = wire.AppendString(b, 4, p.Verifier)
+	return wire.AppendUint(b, 5, uint64(p.ClusterVersion))
 }
 
 func decodePlan(b []byte) (Plan, error) {
@@ -201,6 +206,8 @@ func decodePlan(b []byte) (Plan, error) {
 			p.Members = append(p.Members, n)
 		case 4:
 			p.Verifier = string(data)
+		case 5:
+			p.ClusterVersion = toVersion(v)
 		}
 		return nil
 	})
@@ -248,6 +255,7 @@ type status struct {
 	Info     NodeInfo // as the node describes itself; ID only once it has one
 	Identity *Identity
 	Plan     *Plan // accepted
+	Versions versions
 }
 
 func (s *status) encode() []byte {
@@ -257,6 +265,9 @@ func (s *status) encode() []byte {
 	}
 	if s.Plan != nil {
 		b = wire.AppendBytes(b, 3, s.Plan.append(nil))
+	}
+	if s.Versions != (versions{}) {
+		b = wire.AppendBytes(b, 4, s.Versions.encode())
 	}
 	return b
 }
@@ -277,6 +288,8 @@ func decodeStatus(b []byte) (*status, error) {
 				var p Plan
 				p, err = decodePlan(data)
 				s.Plan = &p
+			case 4:
+				s.Versions, err = decodeVersions(data)
 			}
 			return err
 		})
@@ -288,12 +301,16 @@ func decodeStatus(b []byte) (*status, error) {
 type admission struct {
 	Identity  Identity
 	Directory []NodeInfo
+	Versions  versions
 }
 
 func (a *admission) encode() []byte {
 	b := wire.AppendBytes([]byte{wireVersion}, 1, a.Identity.encode())
 	for i := range a.Directory {
 		b = wire.AppendBytes(b, 2, a.Directory[i].append(nil))
+	}
+	if a.Versions != (versions{}) {
+		b = wire.AppendBytes(b, 3, a.Versions.encode())
 	}
 	return b
 }
@@ -311,6 +328,8 @@ func decodeAdmission(b []byte) (*admission, error) {
 				if n, err = nodeInfo(data); err == nil && len(a.Directory) < maxNodes {
 					a.Directory = append(a.Directory, n)
 				}
+			case 3:
+				a.Versions, err = decodeVersions(data)
 			}
 			return err
 		})

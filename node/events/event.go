@@ -28,6 +28,7 @@ const (
 	Hot     Kind = "hot"     // a load that no split divides
 	Node    Kind = "node"    // a node started, or what it takes part in changed
 	Gap     Kind = "gap"     // events are missing
+	Version Kind = "version" // the cluster version rose, was held or was released
 	// Recovery: a range lost its quorum for good and goes on from one replica.
 	Recovery Kind = "recovery"
 )

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/atolldb/atoll/node/cluster"
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/events"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
@@ -49,6 +50,9 @@ type Config struct {
 	Listen func(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (Network, error)
 	// Version is the binary's, for people.
 	Version string
+	// Reads is the cluster versions that the node reads. The zero value is the binary's range;
+	// the simulator sets others.
+	Reads clusterversion.Range
 	// Self describes the node: addresses and locality. ID and Version are filled in.
 	Self cluster.NodeInfo
 	Join []string
@@ -91,6 +95,7 @@ type Node struct {
 	Sender    *dist.DistSender
 	Events    *events.Log
 	DB        *txn.DB
+	Versions  *cluster.VersionGate
 
 	version string
 	started time.Time
@@ -117,10 +122,11 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if cfg.Log == nil {
 		cfg.Log = slog.New(slog.DiscardHandler)
 	}
+	cfg.Reads = cmp.Or(cfg.Reads, clusterversion.Binary())
 	n := &Node{recovering: make(recoveryLock, 1), counters: cfg.IDCounters, Clock: cfg.Clock, version: cfg.Version, started: time.Now()}
 	cfg.OnFatal = n.namingRanges(cfg.OnFatal)
 	engines := store.EngineOptions{
-		Dir: cfg.Dir, FS: cfg.FS, Small: cfg.Small, CacheBytes: cfg.CacheBytes, OnFatal: cfg.OnFatal, Logger: cfg.Log, Registerer: cfg.Registerer,
+		Dir: cfg.Dir, FS: cfg.FS, Small: cfg.Small, CacheBytes: cfg.CacheBytes, MaxVersion: cfg.Reads.Max, OnFatal: cfg.OnFatal, Logger: cfg.Log, Registerer: cfg.Registerer,
 	}
 	defer func() {
 		if err == nil {
@@ -137,7 +143,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	local := cluster.NewLocal(n.Engines.Log)
-	if err := local.Load(); err != nil {
+	if err := errors.Join(local.Load(), local.LoadVersion(cfg.Reads)); err != nil {
 		return nil, fmt.Errorf("host: the store in %s: %w", cfg.Dir, err)
 	}
 	if n.Directory, err = cluster.OpenDirectory(local); err != nil {
@@ -174,6 +180,8 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.done.Go(func() { n.watchLost(run, cfg.OnFatal) })
 	n.Events.Record(events.Event{Kind: events.Node, What: fmt.Sprintf("node %d started at %s, boot %d", self.ID, self.Addr, n.Boot)})
 	n.done.Go(func() { n.Events.Run(run) })
+	n.Versions = n.newVersionGate(cfg)
+	n.done.Go(func() { n.Versions.Run(run) })
 	n.service = cluster.StartService(n.Directory, n.Net, n.Identity, self, n.Sender, cfg.Log, cfg.Join...)
 	return n, nil
 }

@@ -117,6 +117,12 @@ func NodeDirectory(id NodeID) Key {
 	return binary.BigEndian.AppendUint32(System("node/"), uint32(id))
 }
 
+// NodeDirectorySpan returns the system keys of all directory entries.
+func NodeDirectorySpan() Span { return Span{Key: System("node/"), EndKey: System("node/").PrefixEnd()} }
+
+// ClusterVersion returns the system key of the cluster's version record (SAFETY S30).
+func ClusterVersion() Key { return System("cluster-version") }
+
 // Events returns what the keys of all nodes' events begin with (package events).
 func Events() Key { return System("event/") }
 

@@ -68,6 +68,8 @@ const (
 	// MethodDirectoryAnnounce exchanges directories with whoever listens at an address
 	// (CallAddr): addresses in the directory may be out of date, on both sides.
 	MethodDirectoryAnnounce Method = 42
+	// MethodClusterVersion asks which cluster versions a node reads, and may make its store require one (S30).
+	MethodClusterVersion Method = 43
 
 	// Founding and joining (SAFETY S28): callable without an identity, by CallAddr.
 	MethodInitPropose Method = 50

@@ -15,6 +15,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/cockroachkvs"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/atolldb/atoll/node/clusterversion"
 )
 
 // Options say where an engine lives and how much it may use. The zero value of every
@@ -32,6 +34,8 @@ type Options struct {
 	MemTableBytes int64
 	// MaxOpenFiles bounds the open table files (default 1000).
 	MaxOpenFiles int
+	// MaxVersion is the newest cluster version that the binary reads (default clusterversion.Latest).
+	MaxVersion clusterversion.Version
 	// OnFatal is called once, when a write or fsync failed (SAFETY S15) or data is found
 	// corrupt. It should end the process; if it returns, every later call fails. It must not
 	// call the engine (another goroutine may, Close included). Without it the process panics.
@@ -48,6 +52,9 @@ func (o Options) withDefaults(kind string) (Options, error) {
 	}
 	if o.FS == nil {
 		o.FS = DiskFS()
+	}
+	if o.MaxVersion == 0 {
+		o.MaxVersion = clusterversion.Latest
 	}
 	if o.CacheBytes == 0 {
 		switch {
@@ -107,6 +114,8 @@ type engine struct {
 	lock *pebble.Lock
 	disk *StallingFS // nil: a disk that a test can't stop
 
+	required atomic.Uint32 // the cluster version in the format file
+
 	fatal     atomic.Pointer[error]
 	fatalOnce sync.Once
 	failed    chan struct{} // closed with fatal
@@ -131,9 +140,11 @@ func openEngine(kind string, o Options, configure func(*engine, *pebble.Options)
 	if err != nil {
 		return nil, lockError(o.Dir, err)
 	}
-	if err := checkFormat(o.FS, o.Dir, kind); err != nil {
+	required, err := checkFormat(o.FS, o.Dir, kind, o.MaxVersion)
+	if err != nil {
 		return nil, errors.Join(err, e.lock.Close())
 	}
+	e.required.Store(uint32(required))
 	if err := clearIngestDir(o.FS, o.Dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("storage: clearing %s: %w", o.Dir, err), e.lock.Close())
 	}

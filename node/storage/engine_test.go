@@ -7,6 +7,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/hashicorp/raft"
@@ -159,7 +160,7 @@ func TestFormatRefused(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, f.Close())
 	}
-	write("state 2\n")
+	write(fmt.Sprintf("state %d\n", clusterversion.Latest+1))
 	_, err := OpenState(StateOptions{Dir: "/store/state", FS: fs, Small: true})
 	require.ErrorIs(t, err, ErrNewerFormat)
 	write("gibberish")

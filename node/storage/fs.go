@@ -12,6 +12,8 @@ import (
 	"syscall"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/atolldb/atoll/node/clusterversion"
 )
 
 // FS is the file system seam: the disk, or memory in tests and simulation.
@@ -34,10 +36,8 @@ func CrashClone(fs *CrashFS, unsyncedPercent int, rng *rand.Rand) *CrashFS {
 	return fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: unsyncedPercent, RNG: rng})
 }
 
-// FormatVersion is the newest layout of an engine's folder that this binary reads and
-// the one that it writes.
-const FormatVersion = 1
-
+// formatFile names the engine, and the cluster version that a binary must read to open it. Binaries
+// from before cluster versions refuse every number but 1.
 const formatFile = "ATOLL_FORMAT"
 
 // ErrNewerFormat marks a store written by a newer Atoll.
@@ -47,28 +47,52 @@ var ErrNewerFormat = errors.New("the store's format is newer than this binary's"
 var ErrLocked = errors.New("the store folder is in use")
 
 // checkFormat reads the folder's format file, and makes it in a folder without one.
-// kind names the engine ("state", "log"), so that folders can't be mixed up.
-func checkFormat(fs FS, dir, kind string) error {
+// kind names the engine ("state", "log"), so that folders can't be mixed up. It returns the
+// cluster version that the folder requires, which is at most newest.
+func checkFormat(fs FS, dir, kind string, newest clusterversion.Version) (clusterversion.Version, error) {
 	path := fs.PathJoin(dir, formatFile)
 	b, err := readFile(fs, path)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		return createFormat(fs, dir, path, kind)
+		return clusterversion.Baseline, createFormat(fs, dir, path, kind)
 	case err != nil:
-		return fmt.Errorf("storage: reading %s: %w", path, err)
+		return 0, fmt.Errorf("storage: reading %s: %w", path, err)
 	}
 	gotKind, v, ok := strings.Cut(strings.TrimSuffix(string(b), "\n"), " ")
-	version, err := strconv.Atoi(v)
+	version, err := strconv.ParseUint(v, 10, 32)
 	if !ok || err != nil || version < 1 {
-		return fmt.Errorf("storage: %s holds %q, want \"%s <version>\"; the folder is damaged or not Atoll's", path, b, kind)
+		return 0, fmt.Errorf("storage: %s holds %q, want \"%s <version>\"; the folder is damaged or not Atoll's", path, b, kind)
 	}
 	if gotKind != kind {
-		return fmt.Errorf("storage: %s belongs to a %s engine, not to a %s engine; check the store folders", dir, gotKind, kind)
+		return 0, fmt.Errorf("storage: %s belongs to a %s engine, not to a %s engine; check the store folders", dir, gotKind, kind)
 	}
-	if version > FormatVersion {
-		return fmt.Errorf("storage: %s has format %d, this binary reads up to %d: %w; start it with the newer binary",
-			dir, version, FormatVersion, ErrNewerFormat)
+	if version > uint64(newest) {
+		return 0, fmt.Errorf("storage: %s requires cluster version %d, this binary reads up to %d: %w; start it with the newer binary",
+			dir, version, newest, ErrNewerFormat)
 	}
+	return clusterversion.Version(version), nil
+}
+
+// RequiredVersion returns the cluster version that a binary must read to open this engine.
+func (l *LogEngine) RequiredVersion() clusterversion.Version {
+	return clusterversion.Version(l.required.Load())
+}
+
+// RequireVersion makes the engine refuse every binary that does not read v (SAFETY S30). That is
+// synced when it returns. The required version never falls.
+func (l *LogEngine) RequireVersion(v clusterversion.Version) error {
+	l.requiring.Lock()
+	defer l.requiring.Unlock()
+	if err := l.begin(); err != nil {
+		return err
+	}
+	defer l.end()
+	// The file is written even if it has v already: an earlier process may have ended before its sync.
+	v = max(v, l.RequiredVersion())
+	if err := writeFormat(l.opts.FS, l.opts.FS.PathJoin(l.opts.Dir, formatFile), l.kind, v); err != nil {
+		return err
+	}
+	l.required.Store(uint32(v))
 	return nil
 }
 
@@ -83,7 +107,11 @@ func createFormat(fs FS, dir, path, kind string) error {
 			return fmt.Errorf("storage: %s holds a database (%s) but no %s; it is damaged or not Atoll's", dir, n, formatFile)
 		}
 	}
-	return replaceFile(fs, path, fmt.Sprintf("%s %d\n", kind, FormatVersion))
+	return writeFormat(fs, path, kind, clusterversion.Baseline)
+}
+
+func writeFormat(fs FS, path, kind string, v clusterversion.Version) error {
+	return replaceFile(fs, path, fmt.Sprintf("%s %d\n", kind, v))
 }
 
 // replaceFile makes or replaces a small file, atomically and synced.

@@ -37,6 +37,8 @@ type LogEngine struct {
 	opened   uint64 // the position at the start
 	position atomic.Uint64
 
+	requiring Lock // held while the format file is written
+
 	logsMu sync.Mutex
 	logs   map[replicaKey]*RaftLog
 }
@@ -66,7 +68,7 @@ func OpenLog(o LogOptions) (*LogEngine, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &LogEngine{engine: e, logs: map[replicaKey]*RaftLog{}}
+	l := &LogEngine{engine: e, requiring: NewLock(), logs: map[replicaKey]*RaftLog{}}
 	if err := l.findPosition(); err != nil {
 		_ = l.Close() // it would repeat err
 		return nil, err

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/storage"
 )
 
@@ -18,9 +19,10 @@ type Engines struct {
 // EngineOptions say where a store lives.
 type EngineOptions struct {
 	Dir        string
-	FS         storage.FS // nil: the disk
-	Small      bool       // little memory: tests, simulation
-	CacheBytes int64      // of the state engine; 0: default
+	FS         storage.FS             // nil: the disk
+	Small      bool                   // little memory: tests, simulation
+	CacheBytes int64                  // of the state engine; 0: default
+	MaxVersion clusterversion.Version // see storage.Options
 	OnFatal    func(error)
 	Logger     *slog.Logger
 	Registerer prometheus.Registerer
@@ -37,7 +39,7 @@ func (o EngineOptions) dirs() (log, state string) {
 // OpenEngines opens or creates the engines in Dir/log and Dir/state.
 func OpenEngines(o EngineOptions) (*Engines, error) {
 	logDir, stateDir := o.dirs()
-	opts := storage.Options{FS: o.FS, Small: o.Small, OnFatal: o.OnFatal, Logger: o.Logger, Registerer: o.Registerer}
+	opts := storage.Options{FS: o.FS, Small: o.Small, MaxVersion: o.MaxVersion, OnFatal: o.OnFatal, Logger: o.Logger, Registerer: o.Registerer}
 	opts.Dir = logDir
 	log, err := storage.OpenLog(opts)
 	if err != nil {
