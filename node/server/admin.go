@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/cluster"
+	"github.com/atolldb/atoll/node/events"
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
@@ -55,6 +56,19 @@ func (a admin) DrainNode(ctx context.Context, node int32, on bool) error {
 // DecommissionNode implements session.ClusterAdmin.
 func (a admin) DecommissionNode(ctx context.Context, node int32, dead bool) error {
 	return a.n.Store.Decommission(ctx, keys.NodeID(node), dead, func(int) {})
+}
+
+// HoldVersion implements session.ClusterAdmin.
+func (a admin) HoldVersion(ctx context.Context, hold bool) error {
+	if err := a.n.Versions.Hold(ctx, hold); err != nil {
+		return err
+	}
+	what := "the cluster version may rise"
+	if hold {
+		what = "the cluster version is held"
+	}
+	a.n.Events.Record(events.Event{Kind: events.Version, What: what, Cause: "an operator ran ALTER CLUSTER VERSION"})
+	return nil
 }
 
 // foundRetry is the pause between tries of Found.

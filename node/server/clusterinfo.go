@@ -84,6 +84,19 @@ func (c *clusterInfo) Violations(ctx context.Context) ([]catalog.ViolationInfo, 
 	return out, nil
 }
 
+// version answers atoll.cluster_version and atoll.node_versions.
+func (c *clusterInfo) version(ctx context.Context) (catalog.VersionInfo, error) {
+	s, err := c.n.Versions.Status(ctx)
+	if err != nil {
+		return catalog.VersionInfo{}, err
+	}
+	info := catalog.VersionInfo{Active: int64(s.Active), Required: int64(s.Required), Held: s.Held, Reason: s.Reason}
+	for _, n := range s.Nodes {
+		info.Nodes = append(info.Nodes, catalog.NodeVersionInfo{Node: int32(n.Node), Active: int64(n.Active), Min: int64(n.Reads.Min), Max: int64(n.Reads.Max)})
+	}
+	return info, nil
+}
+
 func (c *clusterInfo) rangeInfo(ctx context.Context, d *kv.RangeDescriptor) catalog.RangeInfo {
 	info := catalog.RangeInfo{ID: int64(d.RangeID), Start: d.Start, End: d.End, Generation: d.Generation}
 	ctx, cancel := context.WithTimeout(ctx, leaseWait)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/atolldb/atoll/node/clusterversion"
 )
 
 var saveStore = flag.String("save-store", "", "save the store of a new cluster under this name in testdata/stores")
@@ -31,6 +33,13 @@ func TestOlderStoresOpen(t *testing.T) {
 			c.AwaitHealthy(t, 0, time.Minute)
 			for node := range c.Nodes() {
 				require.Equal(t, readFile(t, c.Store, savedAnswers), runScript(t, c, node, readFile(t, c.Store, savedQueries)))
+			}
+			require.Eventually(t, func() bool {
+				return c.Int(t, 0, "SELECT count(*) FROM atoll.node_versions WHERE active_version = max_version") == int64(c.Nodes())
+			}, time.Minute, 100*time.Millisecond, "the cluster version rises")
+			for statement, held := range map[string]int64{"HOLD": 1, "RELEASE": 0} {
+				c.Exec(t, 1, "ALTER CLUSTER VERSION "+statement)
+				require.Equal(t, held, c.Int(t, 2, "SELECT is_held::int FROM atoll.cluster_version WHERE active_version = $1 AND reason IS NULL", int64(clusterversion.Latest)))
 			}
 			last := c.Int(t, 0, "SELECT max(id) FROM shop.kinds")
 			require.Greater(t, c.Int(t, 1, "INSERT INTO shop.kinds (name) VALUES ('new') RETURNING id"), last)

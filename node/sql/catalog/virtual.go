@@ -34,6 +34,8 @@ type VirtualQuery struct {
 	// Sessions lists the cluster's sessions for pg_stat_activity and pg_locks; nil: none.
 	Sessions func(context.Context) []SessionInfo
 	Cluster  ClusterInfo // nil: the atoll views are empty
+	// ClusterVersion answers atoll.cluster_version and atoll.node_versions; nil: they are empty.
+	ClusterVersion func(context.Context) (VersionInfo, error)
 	// Equal holds conditions "column = value" that the rows must meet, by the column's place in
 	// Columns. They only save work: the caller filters. Rows reads it once, at its beginning.
 	Equal map[int]types.Datum
@@ -90,6 +92,20 @@ type ClusterInfo interface {
 	Violations(ctx context.Context) ([]ViolationInfo, error)
 	// Jobs lists what is under way, the oldest first.
 	Jobs(ctx context.Context) ([]JobInfo, error)
+}
+
+// VersionInfo is the row of atoll.cluster_version, and the rows of atoll.node_versions.
+type VersionInfo struct {
+	Active, Required int64
+	Held             bool
+	Reason           string // why the version does not rise; empty: no node reads a newer one, or it is rising
+	Nodes            []NodeVersionInfo
+}
+
+// NodeVersionInfo is a row of atoll.node_versions. The versions are 0 if the node does not answer.
+type NodeVersionInfo struct {
+	Node             int32
+	Active, Min, Max int64
 }
 
 // JobInfo is a row of atoll.jobs.

@@ -30,6 +30,7 @@ func mentionsAtoll(sql string) bool {
 		switch c := sql[i]; {
 		case (c == 's' || c == 'S') && strings.EqualFold(sql[i:i+5], "split"),
 			(c == 'n' || c == 'N') && strings.EqualFold(sql[i:i+4], "node") && isSpace(sql[i+4]),
+			(c == 'c' || c == 'C') && i+7 < len(sql) && strings.EqualFold(sql[i:i+7], "cluster") && isSpace(sql[i+7]),
 			(c == 'p' || c == 'P') && i+9 <= len(sql) && strings.EqualFold(sql[i:i+9], "placement"):
 			return true
 		}
@@ -95,6 +96,8 @@ func parseAtoll(sql string, p piece) (*Statement, error) {
 		return nil, nil
 	case wordIs(sql[t.start:t.end], "node"):
 		return parseNode(sql, p, &s)
+	case wordIs(sql[t.start:t.end], "cluster"):
+		return parseCluster(sql, p, &s)
 	case wordIs(sql[t.start:t.end], "table"):
 		return parseSplit(sql, p, &s, false)
 	case wordIs(sql[t.start:t.end], "index"):

@@ -333,7 +333,7 @@ func FuzzPlacement(f *testing.F) {
 func requireSound(t *testing.T, sql string, s *Statement) {
 	var d PolicyDefinition
 	switch n := s.Atoll.(type) {
-	case nil, *SplitAt, *AlterNode:
+	case nil, *SplitAt, *AlterNode, *AlterClusterVersion:
 		return
 	case *CreatePolicy:
 		require.NotEmpty(t, n.Name)

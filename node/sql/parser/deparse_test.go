@@ -21,6 +21,18 @@ func TestDeparseExpr(t *testing.T) {
 	}
 }
 
+func TestAlterClusterVersion(t *testing.T) {
+	for in, hold := range map[string]bool{"ALTER CLUSTER VERSION HOLD": true, "alter cluster\nversion release;": false} {
+		st, err := Parse(in)
+		require.NoError(t, err, in)
+		require.Equal(t, &AlterClusterVersion{Hold: hold}, st[0].Atoll, in)
+	}
+	for _, in := range []string{"ALTER CLUSTER VERSION", "ALTER CLUSTER HOLD", "ALTER CLUSTER VERSION 2", "ALTER CLUSTER VERSION HOLD 1"} {
+		_, err := Parse(in)
+		require.ErrorContains(t, err, "syntax error", in)
+	}
+}
+
 func TestAlterNode(t *testing.T) {
 	for in, want := range map[string]AlterNode{
 		"ALTER NODE 3 DRAIN":              {3, DrainNode},

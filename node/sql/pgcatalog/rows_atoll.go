@@ -44,6 +44,8 @@ func init() {
 		{"placement_violations", []viewColumn{{"range_id", i8}, {"leaseholder", i4}, {"status", text}, {"since", types.OIDTimestampTZ}, {"reason", text}}, atollViolations},
 		{"jobs", []viewColumn{{"kind", text}, {"node_id", i4}, {"range_id", i8}, {"other_node", i4}, {"job", text}, {"started_at", types.OIDTimestampTZ},
 			{"done_bytes", i8}, {"total_bytes", i8}, {"seconds_left", i8}}, atollJobs},
+		{"cluster_version", []viewColumn{{"active_version", i8}, {"required_version", i8}, {"is_held", types.OIDBool}, {"reason", text}}, atollClusterVersion},
+		{"node_versions", []viewColumn{{"node_id", i4}, {"active_version", i8}, {"min_version", i8}, {"max_version", i8}}, atollNodeVersions},
 	}
 }
 
@@ -212,23 +214,52 @@ func atollJobs(s *scan) error {
 	if err != nil {
 		return err
 	}
-	number := func(n int64) any {
-		if n == 0 {
-			return nil
-		}
-		return n
-	}
 	for _, j := range all {
 		var started any
 		if !j.Started.IsZero() {
 			started = j.Started
 		}
-		if err := s.row("kind", j.Kind, "node_id", j.Node, "range_id", number(j.Range), "other_node", number(int64(j.Other)), "job", j.What, "started_at", started,
-			"done_bytes", j.Done, "total_bytes", number(j.Total), "seconds_left", number(int64(j.Left.Seconds()))); err != nil {
+		if err := s.row("kind", j.Kind, "node_id", j.Node, "range_id", nonZero(j.Range), "other_node", nonZero(int64(j.Other)), "job", j.What, "started_at", started,
+			"done_bytes", j.Done, "total_bytes", nonZero(j.Total), "seconds_left", nonZero(int64(j.Left.Seconds()))); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func atollClusterVersion(s *scan) error {
+	if s.q.ClusterVersion == nil {
+		return nil
+	}
+	v, err := s.q.ClusterVersion(s.ctx)
+	if err != nil {
+		return err
+	}
+	return s.row("active_version", v.Active, "required_version", v.Required, "is_held", v.Held, "reason", orNull(v.Reason))
+}
+
+func atollNodeVersions(s *scan) error {
+	if s.q.ClusterVersion == nil {
+		return nil
+	}
+	v, err := s.q.ClusterVersion(s.ctx)
+	if err != nil {
+		return err
+	}
+	for _, n := range v.Nodes {
+		if err := s.row("node_id", n.Node, "active_version", nonZero(n.Active), "min_version", nonZero(n.Min), "max_version", nonZero(n.Max)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// nonZero is NULL for 0.
+func nonZero(n int64) any {
+	if n == 0 {
+		return nil
+	}
+	return n
 }
 
 // orNull is NULL for a text that is empty.

@@ -36,6 +36,8 @@ type Config struct {
 	Node      keys.NodeID
 	// Cluster answers the atoll.* views and functions.
 	Cluster pgcatalog.ClusterInfo
+	// ClusterVersion answers the views of the cluster version; nil: they are empty.
+	ClusterVersion func(context.Context) (catalog.VersionInfo, error)
 	// Admin changes the cluster on SQL's behalf; nil refuses.
 	Admin ClusterAdmin
 	// Placement answers placement policies; nil: the node does not place data.
@@ -67,6 +69,8 @@ type ClusterAdmin interface {
 	DrainNode(ctx context.Context, node int32, on bool) error
 	// DecommissionNode moves all replicas off a node and forgets it.
 	DecommissionNode(ctx context.Context, node int32, dead bool) error
+	// HoldVersion keeps the cluster version from rising, or (on false) lets it rise.
+	HoldVersion(ctx context.Context, hold bool) error
 }
 
 // Engine makes sessions. It implements client.Engine.

@@ -57,6 +57,10 @@ func (s *Session) atollCommand(st *parser.Statement) *command {
 		return &command{catalog: true, alone: "ALTER NODE", run: func(ctx context.Context, _ client.RowWriter) (string, error) {
 			return "ALTER NODE", s.alterNode(ctx, n)
 		}}
+	case *parser.AlterClusterVersion:
+		return &command{catalog: true, alone: "ALTER CLUSTER", run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+			return "ALTER CLUSTER", s.holdVersion(ctx, n.Hold)
+		}}
 	}
 	if c := s.placementCommand(st); c != nil {
 		return c
@@ -64,24 +68,43 @@ func (s *Session) atollCommand(st *parser.Statement) *command {
 	return unsupported("this statement is not supported")
 }
 
-// alterNode drains or decommissions a node. Only a superuser may.
-func (s *Session) alterNode(ctx context.Context, n *parser.AlterNode) error {
-	admin := s.eng.cfg.Admin
-	if admin == nil {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "this node can't change the cluster")
+// clusterAdmin returns what changes the cluster. Only a superuser gets it.
+func (s *Session) clusterAdmin(ctx context.Context, action string) (ClusterAdmin, error) {
+	if s.eng.cfg.Admin == nil {
+		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "this node can't change the cluster")
 	}
 	if err := s.loadRole(ctx); err != nil {
-		return err
+		return nil, err
 	}
 	if !s.role.Superuser {
-		return pgerror.New(pgerrcode.InsufficientPrivilege, "must be superuser to alter a node")
+		return nil, pgerror.New(pgerrcode.InsufficientPrivilege, "must be superuser to %s", action)
+	}
+	return s.eng.cfg.Admin, nil
+}
+
+// holdVersion keeps the cluster version from rising, or lets it rise.
+func (s *Session) holdVersion(ctx context.Context, hold bool) error {
+	admin, err := s.clusterAdmin(ctx, "alter the cluster version")
+	if err != nil {
+		return err
+	}
+	if err := admin.HoldVersion(ctx, hold); err != nil {
+		return pgerror.Wrap(err, pgerrcode.ObjectNotInPrerequisiteState, "%s", err.Error())
+	}
+	return nil
+}
+
+// alterNode drains or decommissions a node.
+func (s *Session) alterNode(ctx context.Context, n *parser.AlterNode) error {
+	admin, err := s.clusterAdmin(ctx, "alter a node")
+	if err != nil {
+		return err
 	}
 	if n.Action == parser.DecommissionNode {
 		if err := s.checkLeaving(ctx, n.Node); err != nil {
 			return err
 		}
 	}
-	var err error
 	switch n.Action {
 	case parser.DrainNode, parser.UndrainNode:
 		err = admin.DrainNode(ctx, n.Node, n.Action == parser.DrainNode)
