@@ -74,7 +74,7 @@ func toVersion(n uint64) clusterversion.Version {
 // joinVersions is the field of a request to join that has the node's versions. The other fields are
 // those of its NodeInfo, which must never use this number. The directory does not keep the versions:
 // older nodes would drop them, and then never agree with newer ones on its digest.
-const joinVersions wire.Number = 100
+const joinVersions wire.Number = 63
 
 func encodeJoin(info NodeInfo, reads clusterversion.Range) []byte {
 	return wire.AppendBytes(info.Encode(), joinVersions, versions{Reads: reads}.encode())
