@@ -35,6 +35,8 @@ var rules = []rule{
 		why: "types is built on pgnumeric"},
 	{pkgs: "node/sql/pgtime", forbid: []string{module + "node"}, allow: []string{module + "node/sql/pgtime", module + "node/sql/pgnumeric", module + "node/sql/pgerror"}, deep: true,
 		why: "types is built on pgtime"},
+	{pkgs: "node/sql/types", forbid: []string{module + "node/sql/builtins", module + "node/sql/pgformat"}, deep: true, why: "functions are built on values"},
+	{pkgs: "node/sql/pgformat", forbid: []string{module + "node/sql/builtins"}, deep: true, why: "builtins adapts pgformat"},
 	{pkgs: "node/txn", forbid: []string{module + "node/store", module + "node/replica", module + "node/sql", module + "node/storage"},
 		why: "a transaction speaks to ranges through kv.Sender"},
 	{pkgs: "node/kv", forbid: []string{module + "node/store", module + "node/replica", module + "node/txn", module + "node/sql", module + "node/storage"},

@@ -4,8 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/apd/v3"
 	"github.com/stretchr/testify/require"
 
+	"github.com/atolldb/atoll/node/sql/pgformat"
 	"github.com/atolldb/atoll/node/sql/pgregex"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -104,9 +106,9 @@ func FuzzRegexAndLike(f *testing.F) {
 			require.True(t, ok)
 		}
 		_, _ = like(&EvalContext{}, s, p)
-		_, _ = parseNumFormat(p)
-		_, _ = timestampToChar(caseContext(), 123456789, p, true)
-		_, _, _ = parseByFormat(&EvalContext{}, s, p)
+		_, _ = pgformat.Numeric(apd.New(1, 0), p)
+		_, _ = pgformat.TimestampTZ(123456789, caseContext().location(), p, (&EvalContext{}).step)
+		_, _ = pgformat.ParseDate(s, p, (&EvalContext{}).step)
 		_, _ = similarEscape(&EvalContext{}, p, `\`)
 	})
 }

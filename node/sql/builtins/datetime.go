@@ -18,12 +18,6 @@ func datetimeFuncs(r *registry) {
 	makeFuncs(r)
 	truncFuncs(r)
 	partFuncs(r)
-	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		return toTimestamp(ctx, a[0].Str(), a[1].Str())
-	}, "to_timestamp")
-	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		return toDate(ctx, a[0].Str(), a[1].Str())
-	}, "to_date")
 }
 
 func ts(v int64, err error) (types.Datum, error) { return types.NewTimestamp(v), err }

@@ -5,6 +5,9 @@
 // The tables are complete, so that overload resolution and the system catalogs see what
 // PostgreSQL's would; a function without an implementation has a nil Fn, and the caller
 // refuses it with 0A000.
+//
+// The algorithms for numerics, dates, templates and regular expressions are in the packages
+// pgnumeric, pgtime, pgformat and pgregex. Here are only their adapters.
 package builtins
 
 import (

@@ -1,4 +1,4 @@
-package builtins
+package pgformat
 
 import (
 	"strconv"
@@ -9,7 +9,6 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
-	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // numReader reads a number by a format, as NUM_processor does for to_number. Each element of the format
@@ -24,21 +23,19 @@ type numReader struct {
 	point     bool
 }
 
-func toNumber(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-	if a[1].Str() == "" {
-		return types.Null, nil
-	}
-	d, err := parseNumFormat(a[1].Str())
+// ParseNumber is to_number.
+func ParseNumber(s, template string) (*apd.Decimal, error) {
+	d, err := parseNumFormat(template)
 	if err != nil {
-		return types.Null, err
+		return nil, err
 	}
 	switch {
 	case d.sci:
-		return types.Null, pgerror.New(pgerrcode.FeatureNotSupported, "\"EEEE\" not supported for input")
+		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "\"EEEE\" not supported for input")
 	case d.roman:
-		return types.Null, pgerror.New(pgerrcode.FeatureNotSupported, "\"RN\" not supported for input")
+		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "\"RN\" not supported for input")
 	}
-	r := &numReader{d: d, s: a[0].Str(), sign: ' '}
+	r := &numReader{d: d, s: s, sign: ' '}
 	for _, n := range d.nodes {
 		r.node(n)
 	}
@@ -47,7 +44,7 @@ func toNumber(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 	}
 	v, err := pgnumeric.Parse(string(r.sign) + string(r.digits))
 	if err != nil {
-		return types.Null, err
+		return nil, err
 	}
 	// The format's point takes a digit as well: there may be more than the format has places for.
 	if whole := d.pre + d.multi; v.Coeff.Sign() != 0 && int(v.NumDigits())+int(v.Exponent) > whole {
@@ -55,17 +52,17 @@ func toNumber(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 		if whole > 0 {
 			limit = "10^" + strconv.Itoa(whole)
 		}
-		return types.Null, pgerror.New(pgerrcode.NumericValueOutOfRange, "numeric field overflow").
+		return nil, pgerror.New(pgerrcode.NumericValueOutOfRange, "numeric field overflow").
 			WithDetail("A field with precision %d, scale %d must round to an absolute value less than %s.", whole+r.post, r.post, limit)
 	}
 	if d.multiSet {
 		unit, err := pgnumeric.Power(apd.New(10, 0), apd.New(-int64(d.multi), 0))
 		if err != nil {
-			return types.Null, err
+			return nil, err
 		}
 		v = pgnumeric.Mul(v, unit)
 	}
-	return types.NewNumeric(v), nil
+	return v, nil
 }
 
 // at returns the i-th character from here on; 0 at the end.
@@ -92,7 +89,7 @@ func (r *numReader) skip(n int, other bool) {
 
 func (r *numReader) node(n numNode) {
 	switch c := r.at(0); n.tok {
-	case numText: // stands for as many characters, whichever they are
+	case numText: // skips as many characters, whatever they are
 		r.skip(utf8.RuneCountInString(n.text), false)
 	case num9, num0, numPoint:
 		r.number(n.tok)

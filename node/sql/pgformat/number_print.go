@@ -1,4 +1,4 @@
-package builtins
+package pgformat
 
 import (
 	"math"
@@ -12,6 +12,36 @@ import (
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/types"
 )
+
+// Numeric is to_char of a numeric, and of a bigint.
+func Numeric(v *apd.Decimal, template string) (string, error) {
+	d, err := parseNumFormat(template)
+	if err != nil {
+		return "", err
+	}
+	return d.numericToChar(v)
+}
+
+// Int4 is to_char of an integer. Unlike a bigint, it prints as a float8 with EEEE.
+func Int4(v int64, template string) (string, error) {
+	d, err := parseNumFormat(template)
+	if err != nil {
+		return "", err
+	}
+	if d.sci {
+		return d.floatToChar(float64(v), 64)
+	}
+	return d.numericToChar(apd.New(v, 0))
+}
+
+// Float is to_char of a float4 if bits is 32, and of a float8 if it is 64.
+func Float(v float64, bits int, template string) (string, error) {
+	d, err := parseNumFormat(template)
+	if err != nil {
+		return "", err
+	}
+	return d.floatToChar(v, bits)
+}
 
 // numPrinter is the state of NUM_processor.
 type numPrinter struct {
@@ -269,44 +299,44 @@ func (d *numDesc) numberToChar(text string) string {
 }
 
 // numericToChar is to_char(numeric, text).
-func (d *numDesc) numericToChar(v *apd.Decimal) (types.Datum, error) {
+func (d *numDesc) numericToChar(v *apd.Decimal) (string, error) {
 	if v.Form != apd.Finite {
 		return d.notFinite(v)
 	}
 	switch {
 	case d.roman:
 		n, err := types.NumericToInt(v, types.OIDInt4)
-		return types.NewString(d.print(roman(n), '+', 0)), err
+		return d.print(roman(n), '+', 0), err
 	case d.sci:
 		s := sciText(v, d.post)
 		if !v.Negative {
 			s = " " + s
 		}
-		return str(s)
+		return s, nil
 	}
 	if d.multiSet {
 		v = pgnumeric.Mul(v, pgnumeric.Pow10(int32(d.multi)))
 		d.pre += d.multi
 	}
-	return str(d.numberToChar(types.Text(types.OIDNumeric, types.NewNumeric(pgnumeric.Round(v, int32(d.post))), nil)))
+	return d.numberToChar(string(pgnumeric.Append(nil, pgnumeric.Round(v, int32(d.post))))), nil
 }
 
 // floatToChar is to_char(float4, text) if bits is 32, and to_char(float8, text). It rounds the number
 // itself, as printf does, and not its shortest text: 1.005 is a little less than that.
-func (d *numDesc) floatToChar(f float64, bits int) (types.Datum, error) {
+func (d *numDesc) floatToChar(f float64, bits int) (string, error) {
 	switch {
 	case d.roman:
 		n := int64(0)
 		if math.Abs(f) < 4000 {
 			n = int64(math.RoundToEven(f))
 		}
-		return str(d.print(roman(n), '+', 0))
+		return d.print(roman(n), '+', 0), nil
 	case d.sci && !math.IsNaN(f) && !math.IsInf(f, 0):
 		s := strconv.FormatFloat(f, 'e', d.post, 64)
 		if s[0] != '-' {
 			s = " " + s
 		}
-		return str(s)
+		return s, nil
 	}
 	digits := 15
 	if d.multiSet {
@@ -324,7 +354,7 @@ func (d *numDesc) floatToChar(f float64, bits int) (types.Datum, error) {
 	}
 	d.pre += d.multi
 	d.post = max(0, min(d.post, digits-len(strconv.FormatFloat(math.Abs(f), 'f', 0, 64))))
-	return str(d.numberToChar(strconv.FormatFloat(f, 'f', d.post, 64)))
+	return d.numberToChar(strconv.FormatFloat(f, 'f', d.post, 64)), nil
 }
 
 func notFiniteText(v *apd.Decimal) string {
@@ -334,7 +364,7 @@ func notFiniteText(v *apd.Decimal) string {
 	return "NaN"
 }
 
-func (d *numDesc) notFinite(v *apd.Decimal) (types.Datum, error) {
+func (d *numDesc) notFinite(v *apd.Decimal) (string, error) {
 	text, sign := notFiniteText(v), byte('+')
 	if v.Negative {
 		sign = '-'
@@ -346,10 +376,10 @@ func (d *numDesc) notFinite(v *apd.Decimal) (types.Datum, error) {
 		if d.pre+1 < len(b) {
 			b[d.pre+1] = '.'
 		}
-		return str(string(b))
+		return string(b), nil
 	case d.roman:
 		_, err := types.NumericToInt(v, types.OIDInt4)
-		return types.Null, err
+		return "", err
 	}
 	if d.multiSet {
 		d.pre += d.multi
@@ -368,10 +398,10 @@ func (d *numDesc) notFinite(v *apd.Decimal) (types.Datum, error) {
 	}
 	for _, n := range d.nodes {
 		if n.tok == numTH && text[0] != '#' && sign == '+' && !d.decimal {
-			return types.Null, pgerror.New(pgerrcode.InvalidTextRepresentation, "\"%s\" is not a number", text)
+			return "", pgerror.New(pgerrcode.InvalidTextRepresentation, "\"%s\" is not a number", text)
 		}
 	}
-	return str(d.print(text, sign, pre))
+	return d.print(text, sign, pre), nil
 }
 
 // sciText is d.ddde+xx with a number of digits after the point.
@@ -421,37 +451,4 @@ func roman(n int64) string {
 		}
 	}
 	return b.String()
-}
-
-func toCharFuncs(r *registry) {
-	for name, f := range map[string]func(*numDesc, types.Datum) (types.Datum, error){
-		"numeric_to_char": func(d *numDesc, v types.Datum) (types.Datum, error) { return d.numericToChar(v.Numeric()) },
-		"int8_to_char":    func(d *numDesc, v types.Datum) (types.Datum, error) { return d.numericToChar(apd.New(v.Int(), 0)) },
-		"int4_to_char": func(d *numDesc, v types.Datum) (types.Datum, error) {
-			if d.sci {
-				return d.floatToChar(float64(v.Int()), 64)
-			}
-			return d.numericToChar(apd.New(v.Int(), 0))
-		},
-		"float4_to_char": func(d *numDesc, v types.Datum) (types.Datum, error) { return d.floatToChar(v.Float(), 32) },
-		"float8_to_char": func(d *numDesc, v types.Datum) (types.Datum, error) { return d.floatToChar(v.Float(), 64) },
-	} {
-		r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-			d, err := parseNumFormat(a[1].Str())
-			if err != nil {
-				return types.Null, err
-			}
-			return f(d, a[0])
-		}, name)
-	}
-	r.fn(toNumber, "numeric_to_number")
-	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		return timestampToChar(ctx, a[0].Int(), a[1].Str(), false)
-	}, "timestamp_to_char")
-	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		return timestampToChar(ctx, a[0].Int(), a[1].Str(), true)
-	}, "timestamptz_to_char")
-	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
-		return intervalToChar(ctx, a[0].Interval(), a[1].Str())
-	}, "interval_to_char")
 }
