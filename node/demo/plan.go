@@ -15,7 +15,7 @@ import (
 // planVersion is the format of demo.json.
 const planVersion = 1
 
-// Plan is what a demo's store remembers: who its members are. Ports may change between runs.
+// Plan is what a demo's store remembers: its members. Ports may change between runs.
 type Plan struct {
 	Version   int      `json:"version"`
 	ClusterID string   `json:"cluster_id"`

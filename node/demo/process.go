@@ -84,7 +84,7 @@ func (n *node) startLocked() error {
 // watch waits for the process and restarts it unless it was meant to end.
 func (n *node) watch(cmd *exec.Cmd, exited chan struct{}) {
 	_ = cmd.Wait()
-	// Who waits for exited may start the node again at once: it must see that nothing runs.
+	// A caller that waits for exited may start the node again at once: it must see that nothing runs.
 	n.mu.Lock()
 	n.cmd = nil
 	close(exited)

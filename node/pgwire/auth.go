@@ -60,7 +60,7 @@ func (c *conn) exchange(verifier string) (proved bool, err error) {
 	if !slices.Contains(mechanisms, mechanism) {
 		return false, protocolViolation("client selected an invalid SASL authentication mechanism %q", mechanism)
 	}
-	// Without the binding, this still refuses a client from whom somebody hid that it was offered.
+	// Without the binding, this still refuses a client if an attacker hid from it that the binding was offered.
 	conv := server.NewConversationWithChannelBinding(c.binding)
 	if mechanism == scramPlus {
 		conv = server.NewConversationWithChannelBindingRequired(c.binding)

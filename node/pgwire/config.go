@@ -33,7 +33,7 @@ type Config struct {
 	RequireTLS bool
 	// Auth decides how a client proves who it is; nil trusts everybody.
 	Auth Authenticator
-	// CertificateUser returns the user whom a client's certificate stands for, who then needs no
+	// CertificateUser returns the user that a client's certificate identifies. That user needs no
 	// password. Empty: the certificate counts for nothing, as if there were none. It may be nil.
 	CertificateUser func(tls.ConnectionState) string
 	// CancelElsewhere passes on a cancel request for a session of another node: behind a load balancer it

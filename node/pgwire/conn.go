@@ -22,7 +22,7 @@ import (
 // flushBytes is how much output collects before it is written although nobody waits for it.
 const flushBytes = 64 << 10
 
-// unauthenticatedBodyBytes bounds a message of a client that has not shown who it is.
+// unauthenticatedBodyBytes bounds a message of a client that has not authenticated yet.
 const unauthenticatedBodyBytes = 10_000
 
 // conn is one client. Only its own goroutine touches it, but for current, raw and what
@@ -39,7 +39,7 @@ type conn struct {
 	pid      uint32
 	admitted bool // it has a session's place; under srv.mu
 	secret   uint32
-	// certified is the user whom the client's certificate stands for; empty without one.
+	// certified is the user that the client's certificate identifies; empty without one.
 	certified string
 
 	out     []byte // encoded messages, not written yet

@@ -61,7 +61,7 @@ func TestInbox(t *testing.T) {
 	}
 }
 
-// TestAnnouncedMessage: who only says that a large message follows takes nothing from others.
+// TestAnnouncedMessage: a client that only says that a large message follows takes nothing from others.
 func TestAnnouncedMessage(t *testing.T) {
 	b := newBudget(1 << 30)
 	in := newInbox(io.MultiReader(strings.NewReader("Q\x03\x00\x00\x00"), strings.NewReader(strings.Repeat("x", 100_000))))

@@ -80,15 +80,16 @@ func TestCostlyVerifier(t *testing.T) {
 	}
 	require.NoError(t, s.CheckPassword(testContext(t), client, "u", "secret"))
 
-	// Those who come while a password is hashed wait as long as they want to.
+	// Clients that come while a password is hashed wait as long as they want to.
 	s.logins.checks <- struct{}{}
 	soon, cancel := context.WithTimeout(context.Background(), time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, s.CheckPassword(soon, client, "u", "secret"), context.DeadlineExceeded)
 }
 
-// TestWrongPasswordsOfOthers has a forgotten application that tries an old password 20 times a second. Those who know
-// the password get in at once, though they come from the same address: that of a NAT or a load balancer.
+// TestWrongPasswordsOfOthers has a forgotten application that tries an old password 20 times a second. Clients
+// that know the password get in at once, though they come from the same address: that of a NAT or a load
+// balancer.
 func TestWrongPasswordsOfOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, err := NewServer(Config{Auth: verifiers{"u": verifier(t, "secret")}}, &fakeEngine{})

@@ -497,8 +497,8 @@ func TestDeadlockIsLogged(t *testing.T) {
 	require.Contains(t, log.String(), `detail="2 transactions wait for each other"`)
 }
 
-// A node that reaches no majority sends those away whom it can't serve. That nothing is known of their transaction
-// is still the first thing they read.
+// A node that reaches no majority sends away the clients that it can't serve. That nothing is known of their
+// transaction is still the first thing they read.
 func TestCutOffNodeSendsClientsAway(t *testing.T) {
 	var cutOff atomic.Bool
 	_, addr := startServer(t, Config{CutOff: cutOff.Load})

@@ -91,7 +91,7 @@ func (s *Server) Serve(l net.Listener) error {
 			if closing || errors.Is(err, net.ErrClosed) {
 				return nil
 			}
-			// Out of file descriptors or memory, most likely: those who are connected go on.
+			// Out of file descriptors or memory, most likely: existing connections go on.
 			s.cfg.Log.Warn("no client can be accepted", "error", err, "next_try_in", pause)
 			time.Sleep(pause)
 			pause = min(2*pause, maxAcceptPause)

@@ -21,7 +21,7 @@ var errInterrupted = context.Canceled
 // loses nothing, and neither does TLS, which can't go on after a write that failed.
 type socket struct {
 	net.Conn
-	rest []byte // of a flush that was interrupted; only who writes touches it
+	rest []byte // of a flush that was interrupted; only the writing goroutine touches it
 
 	mu          sync.Mutex
 	running     bool // a statement is: its next flush can be interrupted before it begins

@@ -54,9 +54,9 @@ type Config struct {
 	GCTTL time.Duration
 	// GCMaxTxnAge is up to which age open transactions keep the versions that they read.
 	GCMaxTxnAge time.Duration
-	// DeadAfter is how long a node is away before its replicas are made anew elsewhere in its zone.
+	// DeadAfter is how long a node is away before its replicas are rebuilt elsewhere in its zone.
 	DeadAfter time.Duration
-	// ZoneDeadAfter is how long all nodes of a zone are away before their replicas are made anew in other
+	// ZoneDeadAfter is how long all nodes of a zone are away before their replicas are rebuilt in other
 	// zones, where the policies allow that.
 	ZoneDeadAfter time.Duration
 	// VolumeGoneAfter is how long a node is away whose address an empty node has taken.

@@ -107,7 +107,7 @@ func saltOf(t *testing.T, addr, user string) (salt, iterations string) {
 	return parts[1], parts[2]
 }
 
-// TestLogins holds what those learn who do not know a password, and that the pages on the HTTP port take the
+// TestLogins checks what a client without the password learns, and that the pages on the HTTP port take the
 // passwords of SQL.
 func TestLogins(t *testing.T) {
 	addr, web := startSecureNode(t)

@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// keptLock: who could not take a locked table from its readers has its rows as before, and keeps nobody from reading.
+// keptLock: a transaction that could not take a locked table from its readers has its rows as before, and keeps
+// nobody from reading.
 func keptLock(t *testing.T, dsn string) {
 	a, b, c := connect(t, dsn), connect(t, dsn), connect(t, dsn)
 	mustExec(t, b, "create table counted (id int primary key, n int); insert into counted values (1, 0)")
@@ -67,7 +68,7 @@ func boundCopy(t *testing.T, dsn string) {
 	}
 }
 
-// weakLock: who gets ACCESS SHARE beside an EXCLUSIVE lock keeps its holder from changing the table.
+// weakLock: ACCESS SHARE, granted beside an EXCLUSIVE lock, keeps that lock's holder from changing the table.
 func weakLock(t *testing.T, dsn string) {
 	a, b := connect(t, dsn), connect(t, dsn)
 	mustExec(t, a, "create table shared (n int)")

@@ -218,7 +218,7 @@ func (k *ruleKeeper) run(ctx context.Context) {
 	}
 }
 
-// refresh compiles the policies anew if something has changed.
+// refresh recompiles the policies if something has changed.
 func (k *ruleKeeper) refresh(ctx context.Context) error {
 	schema := k.catalog.Generation() // before reading: what changes meanwhile is read once more
 	top, badZones := k.placer.Topology()

@@ -118,7 +118,7 @@ func renamedRole(t *testing.T, admin *pgx.Conn, dsn string) {
 	require.Equal(t, "web_old web_old public", read(names))
 	require.Equal(t, "web_old", read("select usename from pg_stat_activity where pid = pg_backend_pid()"))
 
-	// Who has the new role has no power over the session of the old one.
+	// A member of the new role has no power over the session of the old one.
 	mustExec(t, admin, "alter role web nosuperuser; create role friend login; grant web to friend")
 	_, err = connect(t, as("friend", dsn)).Exec(sqlContext(t), "select pg_terminate_backend($1)", c.PgConn().PID())
 	requireCode(t, pgerrcode.InsufficientPrivilege, err)

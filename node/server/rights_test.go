@@ -323,7 +323,7 @@ func pastRights(t *testing.T, dsn string, admin *pgx.Conn) {
 	mustExec(t, admin, "alter table s.q owner to postgres")
 	both("42501", "s.q", granted, "owned no more")
 
-	// What was dropped is read by those who had the right last.
+	// What was dropped is read by the roles that last had the right.
 	mustExec(t, admin, "drop table s.p; drop table s.q")
 	both("", "s.p", granted, "dropped since")
 	both("42501", "s.q", granted, "dropped since")

@@ -72,7 +72,7 @@ func undoneAlter(t *testing.T, dsn string) {
 }
 
 // migrationLock runs migrations as Ecto does: one session holds the lock and another one records what is
-// done. Who waits for the lock sees that record then, at every isolation level.
+// done. A session that waits for the lock sees that record then, at every isolation level.
 func migrationLock(t *testing.T, dsn string) {
 	holder, worker, next := connect(t, dsn), connect(t, dsn), connect(t, dsn)
 	mustExec(t, worker, "create table migrations (version int primary key); set lock_timeout = '10s'")

@@ -259,7 +259,7 @@ func lockTable(t *testing.T, dsn string) {
 		err = other
 	}
 	requireCode(t, pgerrcode.DeadlockDetected, err)
-	// Who can't have the readers out keeps the rows.
+	// A transaction that can't lock the readers out keeps the rows.
 	for _, mode := range []string{"read only", "read write"} {
 		mustExec(t, a, "begin "+mode+"; lock table held in exclusive mode; savepoint s; set local lock_timeout = '300ms'")
 		mustExec(t, b, "begin isolation level repeatable read; select * from held")

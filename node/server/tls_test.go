@@ -186,7 +186,7 @@ func TestCertificateExpiry(t *testing.T) {
 	require.InDelta(t, 50, hours()["node"], 0.1)
 }
 
-// lobby is an engine that says who got in, and an authenticator that lets nobody in by a password.
+// lobby is an engine that says which user got in, and an authenticator that lets nobody in by a password.
 type lobby struct{}
 
 func (lobby) Connect(_ context.Context, p pgwire.ConnectParams) (pgwire.Session, error) {
@@ -230,7 +230,8 @@ func TestNodesCertificateLogsIn(t *testing.T) {
 	}
 }
 
-// Who waits for nodes to accept a certificate must know that one's own has expired: it can't get better by itself.
+// A client that waits for nodes to accept its certificate must learn that it has expired: it can't get better
+// by itself.
 func TestHandshakeTellsOfExpiry(t *testing.T) {
 	ca := newCert(t, "ca", nil)
 	expired, own, dir := newCert(t, "node", ca, -time.Minute), newCert(t, "node", ca), t.TempDir()

@@ -22,7 +22,7 @@ join pg_locks blocking on blocking.locktype = blocked.locktype
 join pg_stat_activity a on a.pid = blocked.pid
 where not blocked.granted`
 
-// TestWhoWaitsForWhom asks each node who keeps a session of the first one waiting.
+// TestWhoWaitsForWhom asks each node which session keeps a session of the first one waiting.
 func TestWhoWaitsForWhom(t *testing.T) {
 	dsns := startNodes(t, 2)
 	ctx := sqlContext(t)
@@ -64,7 +64,7 @@ func TestWhoWaitsForWhom(t *testing.T) {
 	require.Zero(t, n)
 }
 
-// TestWhoKeepsASchemaChange: a change that waits for a block, on another node, and who waits for the change.
+// TestWhoKeepsASchemaChange: a change that waits for a block, on another node, and a session that waits for the change.
 func TestWhoKeepsASchemaChange(t *testing.T) {
 	dsns := startNodes(t, 2)
 	holder, change, reader, admin := connect(t, dsns[1]), connect(t, dsns[0]), connect(t, dsns[1]), connect(t, dsns[1])

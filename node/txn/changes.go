@@ -42,7 +42,7 @@ func (t *Txn) Changes(ctx context.Context, spans []keys.Span, since hlc.Timestam
 	}
 	ba := &kv.BatchRequest{Header: kv.Header{Txn: t.proto(t.visibleSeq())}}
 	for _, s := range spans {
-		// The one who read at since may have written at the same time afterwards.
+		// The transaction that read at since may have written at the same time afterwards.
 		ba.Requests = append(ba.Requests, &kv.RefreshRequest{Span: s, From: since.Prev(), ListBytes: maxChangeBytes})
 	}
 	br, err := t.send(ctx, ba)

@@ -92,7 +92,7 @@ func (t *Txn) commitReadOnly(ctx context.Context) error {
 	return nil
 }
 
-// finish waits out a commit timestamp that is ahead of the clock (S1), so that who begins
+// finish waits out a commit timestamp that is ahead of the clock (S1), so that a transaction that begins
 // after the answer, on any node, has a later timestamp.
 func (t *Txn) finish(ts hlc.Timestamp) error {
 	t.state, t.commitTS = committed, ts
@@ -340,7 +340,7 @@ next:
 
 // makeExplicit turns an implicitly committed STAGING record into a COMMITTED one, in the
 // background. Its range, like after every EndTxn, resolves the intents elsewhere and removes
-// the record after that (S11, S13). If this fails, who meets an intent recovers.
+// the record after that (S11, S13). If this fails, a request that meets an intent recovers the transaction.
 func (t *Txn) makeExplicit(p *kv.Txn, ts hlc.Timestamp) {
 	c := *p
 	c.WriteTimestamp = ts
@@ -532,7 +532,7 @@ func staged(res, other *kv.BatchResponse) (hlc.Timestamp, bool) {
 // STAGING record may have been sent, anybody may decide; the coordinator asks like
 // everybody else, and neither refreshes nor writes before that is decided (S11). Where nothing
 // failed but the timestamp (in READ COMMITTED, whatever failed), it asks for the record to be
-// PENDING again rather than ABORTED, and goes on the slow way. It never stages again: who read
+// PENDING again rather than ABORTED, and goes on the slow way. It never stages again: a request that read
 // the record while it was STAGING finds that it is not any more, and decides nothing.
 func (t *Txn) recover(ctx context.Context, p *kv.Txn, reqs []kv.Request, inFlight []kv.InFlightWrite, endErr, otherErr error) (hlc.Timestamp, error) {
 	t.db.met.recoveries.Inc()

@@ -138,7 +138,7 @@ func NewDB(cfg Config) *DB {
 }
 
 // Close stops heartbeats and background resolution and waits for what runs. Intents that
-// are left are resolved by whoever meets them (S13).
+// are left are resolved by the requests that meet them (S13).
 func (db *DB) Close() {
 	db.hb.close()
 	db.mu.Lock()

@@ -99,7 +99,8 @@ func write(t *testing.T, tx *txn.Txn, rows ...string) {
 	}
 }
 
-// Who does not wait for locks finds rows held until their transaction ends, and free as soon as its client knows.
+// A reader that does not wait for locks finds rows held until their transaction ends, and free as soon as its
+// client knows.
 func TestRowsAreFreeAfterTheEnd(t *testing.T) {
 	for name, c := range map[string]struct {
 		writes            []string

@@ -14,10 +14,10 @@ import (
 // maxGranted bounds the lock tables that one transaction remembers, one for each range with its locks.
 const maxGranted = 10_000
 
-// gotLocks notes who granted the locks of a batch (S26).
+// gotLocks notes which lock tables granted the locks of a batch (S26).
 func (t *Txn) gotLocks(reqs []kv.Request, br *kv.BatchResponse) error {
 	if t.txn.Isolation == kv.ReadCommitted {
-		// REQUIRES: S26. Later statements see what those committed who had the locks before. This node's clock says
+		// REQUIRES: S26. Later statements see what the earlier holders of the locks committed. This node's clock says
 		// so, too, unless it is so far behind that it refused the reading.
 		t.lockTimestamp.Forward(br.Now)
 	}
@@ -76,7 +76,7 @@ func (t *Txn) proveLocks(ctx context.Context, bounds keys.Span) error {
 	if len(t.granted) == 0 {
 		return nil
 	}
-	// The offset is for who looks at a clock on the wall: nobody else has a lock before the answer.
+	// The offset is for observers that go by wall-clock time: nobody else has a lock before the answer.
 	until := t.txn.WriteTimestamp.Max(t.db.clock.Now()).Add(t.db.clock.MaxOffset())
 	var proved, old []kv.LockClaim
 	var ask []kv.Request

@@ -13,7 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 )
 
-// TestReadsAfterALockSeeWhatItGuards: whoever had the lock before has written elsewhere. That is seen even by a
+// TestReadsAfterALockSeeWhatItGuards: the lock's previous holder has written elsewhere. That is seen even by a
 // node whose machine stood still, and whose clock is so far behind that it refuses the leaseholder's.
 func TestReadsAfterALockSeeWhatItGuards(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -45,7 +45,7 @@ type View struct {
 	read, limit hlc.Timestamp
 	seq         int32
 	stepping    bool
-	// Of whom it is; nil if nobody waits for Close.
+	// The view's transaction; nil if nobody waits for Close.
 	t     *Txn
 	id    kv.TxnID
 	epoch int32

@@ -117,7 +117,7 @@ func TestFlushedAndRolledBackIsStillRead(t *testing.T) {
 	}
 }
 
-// A rollback to a savepoint refreshes what it has to, and nothing that the transaction has read anew: that
+// A rollback to a savepoint refreshes what it has to, and nothing that the transaction has read again: that
 // a row was written before it was read is no conflict.
 func TestSavepointRollbackIsNoConflict(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, f *fake, db *DB) {
@@ -179,8 +179,9 @@ func TestSavepointRollbackRefreshesInPieces(t *testing.T) {
 	})
 }
 
-// A row that was read, changed and given back by ROLLBACK TO is still part of the snapshot: who changes it then, and
-// commits in the past of the snapshot, must be noticed. At REPEATABLE READ that would be a lost update.
+// A row that was read, changed and given back by ROLLBACK TO is still part of the snapshot: a transaction that
+// changes it then, and commits in the past of the snapshot, must be noticed. At REPEATABLE READ that would be a
+// lost update.
 func TestRolledBackWriteIsStillRead(t *testing.T) {
 	for _, level := range []kv.Isolation{kv.Snapshot, kv.Serializable} {
 		bubble(t, nil, func(t *testing.T, f *fake, db *DB) {

@@ -29,7 +29,7 @@ func (t *Txn) Settle(ctx context.Context, patient bool) error {
 	}
 	first := t.unsettled || t.reads.empty()
 	if t.unsettled = false; !first || t.Settled() {
-		return nil // what was read can't be read anew
+		return nil // what was read can't be read again
 	}
 	t.db.met.settled.Inc()
 	clock := t.db.clock
@@ -66,7 +66,7 @@ func (t *Txn) LockFirst(ctx context.Context, key keys.Key) error {
 
 // Latest makes reads see the present, by the rules of READ COMMITTED, until the caller calls back. Schema
 // changes read like that at every isolation level, as in PostgreSQL: what they depend on they lock. After
-// that the transaction's snapshot is the one that it had. If nothing was read at it, it is taken anew, and
+// that the transaction's snapshot is the one that it had. If nothing was read at it, a new one is taken, which
 // holds what was acknowledged before the locks were free.
 func (t *Txn) Latest() (back func()) {
 	if t.txn.Isolation == kv.ReadCommitted || !t.opts.ReadTimestamp.IsEmpty() {
@@ -83,7 +83,7 @@ func (t *Txn) Latest() (back func()) {
 		t.txn.Isolation = was.level
 		t.changed()
 		if t.txn.ID != id || t.txn.Epoch != epoch {
-			return // it has begun anew
+			return // it has restarted
 		}
 		t.reads, t.coveredFrom, t.pinned, t.unsettled = was.reads, was.coveredFrom, was.pinned, was.unsettled
 		if first {

@@ -429,7 +429,7 @@ func (t *Txn) RestartStatement(ctx context.Context) error {
 	return nil
 }
 
-// Restart begins the transaction anew after a retryable error: nothing of what it read or
+// Restart starts the transaction over after a retryable error: nothing of what it read or
 // wrote remains. Its locks do, unless it was aborted.
 func (t *Txn) Restart() {
 	t.db.met.restarts.Inc()
@@ -447,7 +447,7 @@ func (t *Txn) Restart() {
 	t.countBuffer()
 	t.reads.reset()
 	t.coveredFrom, t.pinned = hlc.Timestamp{}, false
-	t.granted = nil // what is read from here on is locked anew
+	t.granted = nil // what is read from here on is locked again
 	t.seq, t.stepSeq, t.startSeq, t.stepping, t.flushedSeq = 0, 0, 0, false, 0
 	t.newestStep, t.savepoints, t.views = 0, nil, nil
 	t.laidFrom, t.unanswered = 0, false
@@ -539,7 +539,7 @@ func (db *DB) abort(ctx context.Context, p *kv.Txn, spans []keys.Span, record bo
 			Requests: []kv.Request{&kv.EndTxnRequest{Commit: false, LockSpans: spans}},
 		})
 		if err != nil {
-			// Its fate is not known to be sealed: who meets its intents decides.
+			// Its fate is not known to be sealed: a request that meets its intents decides.
 			db.met.droppedCleanups.Inc()
 		}
 		return // the record's range resolves the spans, elsewhere too

@@ -48,7 +48,7 @@ never come back: where there is a chance that they do, wait for them instead.`,
 	return cmd
 }
 
-// addrs returns whom to ask first.
+// addrs returns the nodes to ask first.
 func (t *recoverTarget) addrs() ([]string, error) {
 	if t.nodes != "" {
 		if (t.certs == "") != t.insecure {
@@ -73,7 +73,7 @@ func (t *recoverTarget) addrs() ([]string, error) {
 	return out, nil
 }
 
-// ask collects inventories, and says who did not answer.
+// ask collects inventories, and says which nodes did not answer.
 func (t *recoverTarget) ask(cmd *cobra.Command, also ...string) ([]recovery.Inventory, error) {
 	addrs, err := t.addrs()
 	if err != nil {

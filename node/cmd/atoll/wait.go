@@ -116,7 +116,7 @@ func replication(now, before []sight) error {
 	zones := map[string]bool{}
 	for _, o := range byNode {
 		for _, n := range o.Nodes {
-			// An ID that is 'joining' runs under it only once it says so; who was killed before that is
+			// An ID that is 'joining' runs under it only once it says so; a node that was killed before that is
 			// never heard of again under it. The nodes meant are those of --http.
 			gone := n.State == "decommissioned" || n.State == "joining" || replaced(n, o.Nodes)
 			if !gone && !n.Live {
@@ -475,7 +475,7 @@ func retireOnce(ctx context.Context, t *target, keep []string, c *claims, progre
 	if c == nil {
 		return nil
 	}
-	// The cluster says who is gone for good; that includes the nodes of an earlier, interrupted update.
+	// The cluster says which nodes are gone for good; that includes the nodes of an earlier, interrupted update.
 	if members, err = readMembers(ctx, conn); err != nil {
 		return err
 	}
@@ -495,7 +495,7 @@ func readMembers(ctx context.Context, conn *pgx.Conn) ([]member, error) {
 	return members, nil
 }
 
-// retirees returns who has to go. It refuses before anybody goes, where the rest could not keep a
+// retirees returns the nodes to remove. It refuses, before any is removed, if the rest could not keep a
 // policy: a node that was decommissioned never comes back.
 func retirees(members []member, keep []string, inForce []*policies.Policy) ([]member, error) {
 	var stay, all []topology.Node

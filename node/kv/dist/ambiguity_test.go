@@ -150,7 +150,7 @@ func TestWriteThatWasNeverSent(t *testing.T) {
 		lost = 3
 		_, err = send(d, put("a", "1"))
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
-		// Who brings an ID may have sent it before.
+		// A caller that brings an ID may have sent it before.
 		_, err = d.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{CommandID: [16]byte{1}, CommandIssuedAt: 5}, Requests: []kv.Request{put("a", "1")}})
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
 
@@ -193,7 +193,7 @@ func TestForgottenCommands(t *testing.T) {
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
 		require.Equal(t, 3, c.applied)
 
-		// Who brings an ID may have sent it before.
+		// A caller that brings an ID may have sent it before.
 		c.onAnswer = nil
 		_, err = d.Send(context.Background(), &kv.BatchRequest{Header: kv.Header{CommandID: [16]byte{1}, CommandIssuedAt: 5}, Requests: []kv.Request{put("a", "3")}})
 		require.ErrorAs(t, err, new(*kv.AmbiguousError))
@@ -201,7 +201,7 @@ func TestForgottenCommands(t *testing.T) {
 	})
 }
 
-// TestCancelledWrite: waiting for a lock here, nothing was done; on another node, who knows.
+// TestCancelledWrite: waiting for a lock here, nothing was done; on another node, the outcome is unknown.
 func TestCancelledWrite(t *testing.T) {
 	bubble(t, nil, func(t *testing.T, c *cluster, d *DistSender) {
 		_, err := send(d, get("a"))

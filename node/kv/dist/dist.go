@@ -37,7 +37,7 @@ const (
 	DefaultTimeout = 30 * time.Second
 	// DefaultParallel bounds the ranges that one batch is sent to at a time.
 	DefaultParallel = 16
-	// maxDivisions bounds how often one batch is cut anew because ranges changed under it.
+	// maxDivisions bounds how often one batch is divided again because ranges changed under it.
 	maxDivisions = 1000
 	// lookupPrefetch is how many descriptors after the wanted one a lookup reads.
 	lookupPrefetch = 8
@@ -171,7 +171,7 @@ func (d *DistSender) Send(ctx context.Context, ba *kv.BatchRequest) (_ *kv.Batch
 	st.write, st.past = ba.NeedsCommandID(), ba.FollowerRead
 	if st.write {
 		st.commandID, st.issuedAt, st.pieces = ba.CommandID, ba.CommandIssuedAt, ba.Pieces
-		if st.maybeApplied = st.commandID != ([16]byte{}); !st.maybeApplied { // who brings an ID may have sent it before
+		if st.maybeApplied = st.commandID != ([16]byte{}); !st.maybeApplied { // a caller that brings an ID may have sent it before
 			d.newCommand(&st, 0)
 		}
 	}

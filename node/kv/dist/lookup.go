@@ -11,7 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/panics"
 )
 
-// lookupTimeout bounds one read of the meta range; who waits for it tries again within
+// lookupTimeout bounds one read of the meta range; a caller that waits for it tries again within
 // its own limit.
 const lookupTimeout = 5 * time.Second
 
@@ -64,7 +64,7 @@ func (d *DistSender) rangeOf(ctx context.Context, k keys.Key, st *state) (*entry
 	}
 }
 
-// lookupOnce reads k's descriptor from meta, or waits for who does already.
+// lookupOnce reads k's descriptor from meta, or waits for a lookup that does already.
 func (d *DistSender) lookupOnce(ctx context.Context, k keys.Key) error {
 	d.lookups.mu.Lock()
 	l := d.lookups.running[string(k)]

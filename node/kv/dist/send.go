@@ -23,7 +23,7 @@ func (d *DistSender) sendToRange(ctx context.Context, e *entry, ba *kv.BatchRequ
 	for {
 		node, ok := rt.next()
 		if !ok {
-			// Every replica was asked. Look the range up anew now and then: its replicas
+			// Every replica was asked. Look the range up again now and then: its replicas
 			// may have moved.
 			if rt.rounds++; rt.rounds%4 == 0 {
 				d.cache.evict(e)
@@ -114,7 +114,7 @@ func (d *DistSender) try(ctx context.Context, node keys.NodeID, req *kv.BatchReq
 }
 
 // judge decides what a failed try means: an error to return, or another try, at the next
-// replica or (again) after dividing the batch anew.
+// replica or (again) after dividing the batch once more.
 func (d *DistSender) judge(ctx context.Context, e *entry, node keys.NodeID, st *state, rt *route, err error) (again bool, _ error) {
 	var (
 		notLeaseholder *kv.NotLeaseholderError
@@ -332,7 +332,7 @@ func (r *route) reset(e *entry) {
 
 // nearest moves the nearest of the nodes that seem alive to the front, if it is nearer than the
 // leaseholder: the others follow as they would for any batch, since one that can't answer most
-// likely knows who leads.
+// likely knows the leader.
 func (r *route) nearest(e *entry, distance func(keys.NodeID) int) {
 	lh := keys.NodeID(e.leaseholder.Load())
 	best := -1

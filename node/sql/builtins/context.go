@@ -125,7 +125,7 @@ type Backends interface {
 // Sequences is what nextval and its like ask for.
 type Sequences interface {
 	NextVal(ctx context.Context, sequence types.OID) (int64, error)
-	// IdentityVal is NextVal for an identity column: who may insert needs no right on its sequence.
+	// IdentityVal is NextVal for an identity column: a role that may insert needs no right on its sequence.
 	IdentityVal(ctx context.Context, sequence types.OID) (int64, error)
 	CurrVal(ctx context.Context, sequence types.OID) (int64, error)
 	SetVal(ctx context.Context, sequence types.OID, value int64, called bool) error

@@ -15,7 +15,7 @@ import (
 type Sliding interface {
 	Accumulator
 	// Remove takes out the oldest row, whose arguments are given once more. False: what is left must be
-	// added anew, to a new state.
+	// added again, to a new state.
 	Remove(ctx *EvalContext, args []types.Datum) bool
 }
 

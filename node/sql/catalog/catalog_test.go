@@ -238,7 +238,7 @@ func TestTwoVersions(t *testing.T) {
 	})
 }
 
-// TestLateNews: who changes what another node has just changed, and has not heard of it, needs one
+// TestLateNews: a node that changes what another node has just changed, and has not heard of it, needs one
 // more try, not as many as fit in before the news.
 func TestLateNews(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -259,7 +259,7 @@ func TestLateNews(t *testing.T) {
 			return col.Write(ctx, d)
 		}
 		for i := range 60 {
-			// Whoever drops an index's data changes the table in the background.
+			// The cleanup of a dropped index's data changes the table in the background.
 			require.NoError(t, c.run(t.Context(), 0, func(ctx context.Context, col *catalog.Collection) error {
 				d, err := col.Mutable(ctx, id)
 				if err != nil {

@@ -180,7 +180,7 @@ func (c *Collection) mutable(ctx context.Context, id ID, besideReaders bool) (De
 		case h.State == DescDropped:
 			return nil, nil
 		case h.State == DescOffline && c.locked[id] == 0:
-			// The one who makes the object public again locks its descriptor.
+			// The transaction that makes the object public again locks its descriptor.
 			giveBack(ctx, descriptorKey(id))
 			if err := c.awaitUnlock(ctx, d); err != nil {
 				return nil, err

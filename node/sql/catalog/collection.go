@@ -513,7 +513,7 @@ func (c *Collection) Finish(ctx context.Context, committed bool) {
 	}
 	switch {
 	case !publish:
-	case awaited: // who wants one of the objects waits for the end of its lock, and sees the change then
+	case awaited: // a transaction that wants one of the objects waits for the end of its lock, and sees the change then
 		c.m.forget(changed)
 		if c.m.cfg.OnPublish != nil {
 			c.m.cfg.OnPublish()

@@ -17,14 +17,14 @@ import (
 
 // Deadlocks between schema locks
 //
-// Who waits for an object (for the end of its lock, or until nobody uses an older version)
+// A transaction that waits for an object (for the end of its lock, or until nobody uses an older version)
 // holds nothing that the ranges know of: leases are per node, and schema locks are
 // descriptors. So a transaction that has waited for deadlockAfter writes down what it waits
-// for and what it holds, and looks through what the others wrote for a cycle. All of a cycle
-// find it, and choose the same victim: who began to wait last.
+// for and what it holds, and looks through what the others wrote for a cycle. All members of a cycle find it,
+// and choose the same victim: the one that began to wait last.
 //
-// Who waits for a row is known to the ranges, which find deadlocks between rows. The holder of a schema
-// lock therefore also locks a key (holderKey), and who waits for the schema lock and has row locks queues
+// The ranges know which transactions wait for rows, and find deadlocks between them. The holder of a schema
+// lock therefore also locks a key (holderKey). A transaction that has row locks and waits for the schema lock queues
 // for that key. Where somebody waits for the users of an older version, and one of those for a row, rowcycle.go
 // finds the deadlock.
 const (
@@ -40,7 +40,7 @@ const (
 	maxWaits = 1000
 )
 
-// meetFor is how long who waits for a schema lock queues for its holder's key before it looks again.
+// meetFor is how long a waiter for a schema lock queues for the holder's key before it looks again.
 const meetFor = 2 * time.Second
 
 // holderKey is a key that nobody writes, and that the holder of an object's schema lock has locked.
@@ -48,8 +48,8 @@ func holderKey(id ID) keys.Key {
 	return binary.BigEndian.AppendUint32(keys.TablePrefix(holderTable), uint32(id))
 }
 
-// markHolder locks the key by which the ranges see who has a table. One who has lost the table may still have it,
-// and may wait for this transaction: it is not waited for long.
+// markHolder locks the key by which the ranges see which transaction has a table. A transaction that has lost
+// the table may still have the key, and may wait for this transaction: it is not waited for long.
 func (c *Collection) markHolder(ctx context.Context, id ID) error {
 	limited, cancel := context.WithTimeout(ctx, firstStall)
 	defer cancel()
@@ -60,14 +60,15 @@ func (c *Collection) markHolder(ctx context.Context, id ID) error {
 	return err
 }
 
-// queues reports whether the transaction meets the holder of a lock that it waits for. Who holds nothing can't be in
-// a deadlock.
+// queues reports whether the transaction meets the holder of a lock that it waits for. A transaction that holds
+// nothing can't be in a deadlock.
 func (c *Collection) queues() bool { return c.t.HoldsLocks() && !c.running }
 
 // meetHolder waits for the holder of an object's schema lock where the ranges see it.
 func (c *Collection) meetHolder(ctx context.Context, id ID) error { return c.meet(ctx, holderKey(id)) }
 
-// meet waits, for at most meetFor, for who has locked a key. It fails if the transaction is the victim of a deadlock.
+// meet waits, for at most meetFor, for the holder of a key's lock. It fails if the transaction is the victim of
+// a deadlock.
 // REQUIRES: no statement runs that could see its own writes after Trial (SAFETY S9).
 func (c *Collection) meet(ctx context.Context, key keys.Key) error {
 	limited, cancel := context.WithTimeout(ctx, meetFor)

@@ -16,7 +16,7 @@ import (
 //
 // A table needs its schema, its owner and the sequences of its defaults. As in PostgreSQL, a transaction that
 // makes an object depend on another one keeps a shared lock on that one until it commits, and finds
-// out whether it is still there. The one who drops an object locks it first (Mutable), and looks for what
+// out whether it is still there. A transaction that drops an object locks it first (Mutable), and looks for what
 // depends on it afterwards, in the present (Txn.Latest).
 
 // relationByID is how stored expressions refer to a relation: a new name changes nothing.

@@ -13,7 +13,7 @@ import (
 
 // Fresh storages
 //
-// A statement that writes a large table anew fills new storages in transactions of its own, before the client's
+// A statement that rewrites a large table fills new storages in transactions of its own, before the client's
 // transaction puts them in force. Until then, each has a record of unfinished work, and nothing else refers to
 // it. If the statement or its commit fails, or its node dies, the record says what is to be removed.
 

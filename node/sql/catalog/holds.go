@@ -64,7 +64,7 @@ func (w Hold) waitsFor(h Hold) bool {
 	return w.Version == 0 && h.Version == 0 || 0 < h.Version && h.Version < w.Version
 }
 
-// JoinWants tells the sessions that wait for an object who keeps them waiting.
+// JoinWants tells the sessions that wait for an object which sessions keep them waiting.
 func JoinWants(all []SessionInfo) {
 	for i := range all {
 		s := &all[i]
@@ -238,7 +238,7 @@ func (c *Collection) leaveOld(d Descriptor) bool {
 		c.m.release(p)
 		delete(c.pins, now.ID)
 	}
-	c.left = slices.DeleteFunc(c.left, func(p pin) bool { // who only read
+	c.left = slices.DeleteFunc(c.left, func(p pin) bool { // pins of reads only
 		if old(p) {
 			c.m.release(p)
 		}

@@ -92,11 +92,11 @@ const (
 	bootstrapTable  = 8  // "done"                               -> format version; "settings" -> the cluster's settings
 	waitTable       = 9  // <node:4> <wait:8>                    -> wait record
 	placementTable  = 10 // placement policies and what they are bound to, see placementKey
-	workTable       = 11 // <table:4> <index:4>                  -> who makes an unfinished change
+	workTable       = 11 // <table:4> <index:4>                  -> the owner of an unfinished change
 	modeTable       = 12 // <table:4>                            -> nothing: LockUpdates locks it
-	holderTable     = 13 // <table:4>                            -> nothing: who has the schema lock locks it
+	holderTable     = 13 // <table:4>                            -> nothing: the holder of the schema lock locks it
 	draftTable      = 14 // <id:4> <transaction:16>              -> Encode, until the transaction commits: see draft.go
-	// FirstFreeSystemTable is for others who keep system data under keys.TablePrefix.
+	// FirstFreeSystemTable is for other packages that keep system data under keys.TablePrefix.
 	FirstFreeSystemTable = 20
 )
 
@@ -108,7 +108,7 @@ func (e *RestartError) Error() string {
 	return "restart transaction: " + e.Reason
 }
 
-// Unwrap makes it a conflict for all who retry those.
+// Unwrap makes it a conflict for callers that retry conflicts.
 func (e *RestartError) Unwrap() error {
 	return &kv.RetryError{Detail: e.Reason}
 }

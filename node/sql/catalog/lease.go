@@ -16,7 +16,7 @@ import (
 //
 //   - A transaction that used a descriptor through the cache commits below Expiry, checked
 //     where it commits (Collection.BeforeCommit sets the deadline).
-//   - Whoever publishes version v+1 first waits (Manager.waitForVersion) until every record
+//   - A transaction that publishes version v+1 first waits (Manager.waitForVersion) until every record
 //     that has not expired has Seen at or after v's commit and holds nothing older. From then on v is
 //     the oldest version in use, since a node that registers later reads v or newer; nobody else
 //     can publish v+1 meanwhile, because the write of v+1 is conditional on v. So at most v and
@@ -47,7 +47,7 @@ type use struct {
 	id      ID
 	version uint64
 	since   hlc.Timestamp
-	// besideReaders: those who only read may go on.
+	// besideReaders: transactions that only read may go on.
 	besideReaders bool
 }
 

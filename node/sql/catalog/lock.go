@@ -18,8 +18,8 @@ import (
 // ACCESS EXCLUSIVE lock). The holder first waits for long transactions that use the object, while
 // new statements go on (users.go). Then it publishes the object as offline in a transaction of
 // its own and waits until no transaction uses an earlier version; others wait meanwhile.
-// The holder's own transaction then publishes it anew, or gives the lock back at its end.
-// If the holder's node dies, its lease session expires, and whoever waits puts the object
+// The holder's own transaction then publishes it again, or gives the lock back at its end.
+// If the holder's node dies, its lease session expires, and a waiter puts the object
 // back. A late commit of the holder fails then, since its write is conditional on what it
 // saw.
 
@@ -149,7 +149,7 @@ func (c *Collection) TryLock(ctx context.Context, id ID) (bool, error) {
 // LockUpdates takes PostgreSQL's SHARE UPDATE EXCLUSIVE lock, which one transaction at a time has. Its use
 // of the object, which the caller takes next, keeps schema changes and stronger locks out.
 func (c *Collection) LockUpdates(ctx context.Context, id ID) error {
-	// Who waits for the lock is not in the way if its holder changes the object.
+	// A waiter for the lock is not in the way if the holder changes the object.
 	if p, ok := c.pins[id]; ok && slices.Contains(c.fresh, id) {
 		c.m.release(p)
 		c.dropPin(id)
@@ -388,8 +388,8 @@ func (m *Manager) publish(ctx context.Context, d Descriptor, since, notBefore hl
 	return ok, err
 }
 
-// errKeyLocked: who has changed the descriptor has not ended. To the ranges, nobody's transaction waits for that one:
-// the client's own must do so, for deadlocks to be found.
+// errKeyLocked: the transaction that changed the descriptor has not ended. To the ranges, nobody's transaction
+// waits for that one: the client's own must do so, for deadlocks to be found.
 var errKeyLocked = errors.New("schema lock: another transaction changes the object")
 
 // lockWithin reads a key and locks it, if that takes no longer than wait; 0: no limit.

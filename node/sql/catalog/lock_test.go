@@ -269,8 +269,8 @@ func TestSavepoint(t *testing.T) {
 	})
 }
 
-// TestWaitWithRowLocks: the holder of a table may wait for the rows of who waits for the table. That one
-// gives up; a transaction that holds nothing waits as long as it takes.
+// TestWaitWithRowLocks: the holder of a table may wait for the rows of a transaction that waits for the table.
+// That transaction gives up; a transaction that holds nothing waits as long as it takes.
 func TestWaitWithRowLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1)
@@ -527,7 +527,7 @@ func TestPastOfLockedTable(t *testing.T) {
 	})
 }
 
-// TestRenamedBeforeLock: a statement that locks a table begins anew if others have renamed the table since it was
+// TestRenamedBeforeLock: a statement that locks a table starts over if others have renamed the table since it was
 // looked up.
 func TestRenamedBeforeLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -205,7 +205,7 @@ func (m *Manager) forget(ids map[ID]bool) {
 	m.broadcast()
 }
 
-// broadcast wakes everybody who waits for a change. REQUIRES: m.mu.
+// broadcast wakes all goroutines that wait for a change. REQUIRES: m.mu.
 func (m *Manager) broadcast() {
 	close(m.changed)
 	m.changed = make(chan struct{})

@@ -38,7 +38,7 @@ func (m *Manager) Run(ctx context.Context, name string, f func(context.Context, 
 			c.Finish(ctx, err == nil)
 		}
 		switch {
-		case ctx.Err() == nil && errors.Is(err, errDrainLimit): // who needed what it held has that now
+		case ctx.Err() == nil && errors.Is(err, errDrainLimit): // the transaction that needed what it held has that now
 		case ctx.Err() == nil && IsRestart(err) && attempt < maxAttempts:
 			attempt++
 		default:
@@ -101,7 +101,7 @@ func (m *Manager) removeIndex(ctx context.Context, table, index ID, from *Schema
 	return nil
 }
 
-// removal is the removal of an index. It has a record as a build does: who builds the index stops, and
+// removal is the removal of an index. It has a record as a build does: a build of the index stops, and
 // if the node dies another one goes on.
 type removal struct {
 	*Build
@@ -173,8 +173,8 @@ func (r *removal) giveUp(ctx context.Context) (goes bool) {
 }
 
 // keepIndex makes an index public again whose removal under a lock was given up while it had all its
-// entries. Who still uses an older version uses the one before the removal, which is like this one. goes:
-// the removal has gone too far.
+// entries. A transaction that still uses an older version uses the one before the removal, which is like this
+// one. goes: the removal has gone too far.
 func (m *Manager) keepIndex(ctx context.Context, table, index ID, lock SchemaLock) (goes bool, err error) {
 	changed := false
 	err = m.cfg.DB.Run(ctx, "drop index", func(ctx context.Context, t Txn) error {

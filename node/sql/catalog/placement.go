@@ -21,7 +21,7 @@ import (
 //
 // Keys, below keys.TablePrefix(placementTable):
 //
-//	"l"                                 the lock: whoever changes anything here writes it first
+//	"l"                                 the lock: every change here writes it first
 //	"p" <name>                          a policy, as Policy.Format writes it
 //	"b" <database:4> <table:4> <index:4>  the name of the policy bound there; zeros: the cluster
 //

@@ -207,7 +207,7 @@ func writeAll(k Kind) Privilege {
 }
 
 // HasCurrent is HasPrivilege by the object's newest version. What was dropped can still be read as of
-// before, by those who had the right last.
+// before, by the roles that last had the right.
 func (c *Collection) HasCurrent(ctx context.Context, role, object ID, want Privilege) (bool, error) {
 	d, err := c.get(ctx, object)
 	if err != nil || d == nil {

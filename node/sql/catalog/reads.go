@@ -12,12 +12,12 @@ import (
 // A transaction holds the version of each object that it uses, and a change waits for those that use
 // a version before the last (SAFETY S27). Two exceptions keep readers out of the way:
 //
-//   - Nobody who only reads a table minds another index: the version it uses stays complete. So the
+//   - A transaction that only reads a table does not mind another index: the version it uses stays complete. So the
 //     use of a reader is marked (held.Reads), and an index build does not wait for it.
 //   - At READ COMMITTED each statement has a snapshot of its own, and needs the definitions that fit
 //     it only until it ends.
 //
-// Uses are not marked unless the session says so, and the one who asks for the object again, to write it
+// Uses are not marked unless the session says so. A caller that asks for the object again, to write it
 // perhaps, gets a use that is not.
 
 // SetReader says whether the transaction can write nothing now.

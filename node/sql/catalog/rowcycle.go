@@ -10,9 +10,10 @@ import (
 
 // Deadlocks of schema changes and rows
 //
-// A change waits until nobody uses an older version of its object. One who uses it may wait for a row that the
-// change's own transaction has locked. The ranges know who waits for whose row, and the sessions what they hold.
-// So who waits for an object asks them, and looks for a cycle that the ranges can't see.
+// A change waits until nobody uses an older version of its object. A transaction that uses it may wait for a
+// row that the change's own transaction has locked. The ranges know which transaction waits for which, and the
+// sessions know what they hold. So a waiter for an object asks both, and looks for a cycle that the ranges
+// can't see.
 
 // lookEvery is how often a waiter asks the sessions of all nodes.
 const lookEvery = time.Second

@@ -88,5 +88,5 @@ func (c *Collection) changesSeen() uint64 {
 // REQUIRES: m.mu.
 func (m *Manager) noticed(at hlc.Timestamp) {
 	m.changedAt = m.changedAt.Max(at)
-	m.changes.Add(1) // after changedAt: who sees the new number finds the names that go with it
+	m.changes.Add(1) // after changedAt: a reader that sees the new number finds the names that go with it
 }

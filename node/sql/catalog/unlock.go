@@ -23,8 +23,8 @@ func (m *Manager) unlockAgain(ctx context.Context, id ID, holder uint64, hadRows
 	m.unlock(ctx, id, holder)
 }
 
-// letReadersIn leaves the holder of an object's lock the rows only. If that fails, the lock ends: it may keep nobody out
-// who ought to get in.
+// letReadersIn leaves the holder of an object's lock the rows only. If that fails, the lock ends: it must not
+// keep out readers that ought to get in.
 func (m *Manager) letReadersIn(ctx context.Context, id ID, holder uint64) {
 	limited, cancel := context.WithTimeout(ctx, unlockLimit)
 	defer cancel()
@@ -144,15 +144,15 @@ func putVersion(ctx context.Context, t Txn, d Descriptor, r kv.GetResponse, now 
 const (
 	// silentLimit is for how long a node may not answer before others undo its schema locks.
 	silentLimit = 3 * time.Second
-	// Who waits for the end of a lock looks when this node's cache changes, and now and then: at first
+	// A waiter for the end of a lock looks when this node's cache changes, and now and then: at first
 	// after firstLook, then more and more rarely.
 	firstLook = 20 * time.Millisecond
 	lastLook  = 250 * time.Millisecond
 )
 
 // awaitUnlock waits, for c's transaction, until the object is public again or its holder is gone. Where not all
-// deadlocks are found (see KnowSessions), who holds row locks waits for a limited time: the holder may wait for one
-// of them, or for who does.
+// deadlocks are found (see KnowSessions), a transaction that holds row locks waits for a limited time: the
+// holder may wait for one of them, or for another transaction that does.
 func (m *Manager) awaitUnlock(ctx context.Context, c *Collection, h *Header) error {
 	if m.patient() || !c.t.HoldsLocks() || c.alone && c.LockTimeout() > 0 {
 		return m.untilUnlocked(ctx, c, h)

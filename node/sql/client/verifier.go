@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// Bounds of a SCRAM verifier. Roles may store a verifier of their own making, and whoever checks a password
-// against it does as much work as it asks for.
+// Bounds of a SCRAM verifier. Roles may store a verifier of their own making, and checking a password against
+// it takes as much work as the verifier asks for.
 const (
 	MaxScramIterations = 1_000_000
 	MaxScramSaltBytes  = 1024

@@ -21,7 +21,7 @@ type alteration struct {
 	perRow  map[catalog.ColumnID]bool                                     // added columns whose default differs by row
 	missing map[catalog.ColumnID]types.Datum                              // added columns' constant values
 	convert map[catalog.ColumnID]func([]types.Datum) (types.Datum, error) // changed types
-	primary bool                                                          // the primary index is built anew
+	primary bool                                                          // the primary index is rebuilt
 	drops   []ownedSequence                                               // to drop
 }
 

@@ -178,7 +178,7 @@ func (a *alteration) recheck(ctx context.Context) error {
 	return nil
 }
 
-// castDefault binds a column's default anew in another type.
+// castDefault rebinds a column's default to another type.
 func (a *alteration) castDefault(ctx context.Context, c *catalog.Column, to catalog.TypeRef) error {
 	fail := pgerror.New(pgerrcode.DatatypeMismatch, "default for column %q cannot be cast automatically to type %s", c.Name, types.FormatType(to.OID, to.Mod))
 	e, err := parser.ParseExpr(c.Default)

@@ -160,7 +160,7 @@ func (x *Executor) ownedSequences(ctx context.Context, t *catalog.Table, column 
 	return out, nil
 }
 
-// giveSequences gives a table's sequences to the table's owner. Those who may give the table away may give
+// giveSequences gives a table's sequences to the table's owner. A role that may give the table away may give
 // them, too.
 func (x *Executor) giveSequences(ctx context.Context, t *catalog.Table) error {
 	cat := x.Session.Catalog()

@@ -440,7 +440,7 @@ func (x *Executor) removeMember(ctx context.Context, member, group *catalog.Role
 	})
 }
 
-// mayGrantRole checks the right to change who is a member of a role.
+// mayGrantRole checks the right to change the members of a role.
 func (x *Executor) mayGrantRole(group *catalog.Role) error {
 	u := x.Session.User()
 	switch {

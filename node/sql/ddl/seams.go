@@ -55,7 +55,7 @@ type RowCodec interface {
 	EncodeEntry(table *catalog.Table, ix *catalog.Index, row []types.Datum) (keys.Key, []byte, error)
 }
 
-// Clients knows who is connected to the cluster. The session implements it.
+// Clients knows which sessions are connected to the cluster. The session implements it.
 type Clients interface {
 	// Leave waits a while until nobody is connected to a database. Then it fails (55006). force ends the
 	// connections.

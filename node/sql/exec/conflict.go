@@ -16,8 +16,9 @@ import (
 )
 
 // INSERT … ON CONFLICT locks in the same order as all other statements: first the row that is there, then index
-// entries. Who changes or deletes a row has it locked and then needs its entries, at the latest for the commit. If
-// somebody held one of those and waited for the row, that would be a deadlock, which PostgreSQL does not have.
+// entries. A statement that changes or deletes a row has it locked and then needs its entries, at the latest
+// for the commit. If somebody held one of those and waited for the row, that would be a deadlock, which
+// PostgreSQL does not have.
 
 // flushConflict is flush with ON CONFLICT.
 func (o *insertOp) flushConflict(rt *runtime) error {

@@ -305,8 +305,8 @@ func (o *deleteOp) run(rt *runtime) error {
 
 func secondaryUnique(ic *rowio.IndexCodec) bool { return ic.Index.Unique && !ic.Index.Primary }
 
-// lostKeysOp locks the unique keys that rows to be deleted leave, a batch at a time. Who wants one of them waits for
-// the outcome, as after an update.
+// lostKeysOp locks the unique keys that rows to be deleted leave, a batch at a time. A writer that wants one of
+// them waits for the outcome, as after an update.
 type lostKeysOp struct {
 	in operator
 	n  *physical.Delete

@@ -2,7 +2,7 @@
 // reading and writing through a transaction.
 //
 // Rows lie flat in a batch, one after another; an operator owns the batch it returns and may
-// reuse it at its next call, so that whoever keeps rows copies them. The consumer may change
+// reuse it at its next call, so a consumer that keeps rows must copy them. The consumer may change
 // the batch it was given.
 package exec
 

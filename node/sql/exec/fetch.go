@@ -21,7 +21,7 @@ const (
 	rowBytes = 64
 )
 
-// detach makes what was charged since mark the caller's, who releases it.
+// detach hands what was charged since mark to the caller, which must release it.
 func (rt *runtime) detach(mark int64) int64 {
 	n := rt.x.Eval.Detach(mark)
 	rt.ownMem += n

@@ -104,7 +104,7 @@ func (m *Memory) left() int64 {
 	return n
 }
 
-// scarce reports whether who holds n bytes should put them aside before others go without: each
+// scarce reports whether an operator that holds n bytes should put them aside before others go without: each
 // operator leaves as much as it holds.
 func (m *Memory) scarce(n int64) bool {
 	return n >= minSpill && (n > m.limit-m.Used() || m.parent != nil && m.parent.Used() > m.parent.limit/4*3)

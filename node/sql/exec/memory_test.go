@@ -24,7 +24,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	require.Zero(t, w.mem.Used())
 }
 
-// Scans lock a bounded part of a table at a time: who changes the rows needs no more locks than that.
+// Scans lock a bounded part of a table at a time: a statement that changes the rows needs no more locks than that.
 func TestLockedRowsAreBounded(t *testing.T) {
 	w := newWorld(t)
 	w.run("create table t (a int primary key, b int)", nil)

@@ -149,7 +149,7 @@ func (j *joinedRows) matches(rt *runtime, i int, key keys.Key, a *kv.GetResponse
 
 // Rows are known by their primary keys. An update that gives a row another one deletes it at the old key, as if it
 // had gone, and another row may take that key at once. So the update also deletes moveKey of the old key, where
-// nothing ever is: all that stays is the time. Who waited for the row to lock it must find it again.
+// nothing ever is: all that stays is the time. A statement that waited to lock the row must find it again.
 
 // moveKey is the key that a row's update deletes when the row leaves key. No row has it, since it goes on after
 // the last column.

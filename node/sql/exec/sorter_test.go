@@ -35,7 +35,7 @@ func TestSortsRunOutOfTime(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 }
 
-// Keys on disk are put in order by who first looks for one, and all of them also if that one has no time left.
+// Keys on disk are put in order by the first lookup. It orders all of them, even if it has no time left.
 func TestKeysAreOrderedWhole(t *testing.T) {
 	dir, err := tempfile.Open(tempfile.Config{Path: t.TempDir(), Limit: 1 << 30})
 	require.NoError(t, err)

@@ -257,7 +257,7 @@ type pending struct {
 }
 
 // newKeys is how keys are locked that must be absent: nobody can refer to a row that is not there yet, and
-// who wants it to stay (FOR KEY SHARE) does not have to wait.
+// a reader that wants it to stay (FOR KEY SHARE) does not have to wait.
 const newKeys = kv.LockNoKeyUpdate
 
 // readUnique reads, and locks, the keys that must be absent, in one batch, and with them those that a row loses
@@ -364,8 +364,8 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 		old keys.Key
 	}
 	var gone []change
-	// If a column has changed that others may refer to: oldKey, and the unique keys that the row leaves. Who
-	// wants one of those waits for the outcome.
+	// If a column has changed that others may refer to: oldKey, and the unique keys that the row leaves. A writer
+	// that wants one of those waits for the outcome.
 	var lost []keys.Key
 	for _, ic := range t.codec.Indexes {
 		primary := ic.Index.Primary
@@ -430,7 +430,7 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 }
 
 // rewrite writes an entry whose key stays, if its value changes. The primary row's condition
-// covers it: whoever changes this entry writes that row, too.
+// covers it: every change of this entry writes that row, too.
 func (t *tableWriter) rewrite(rt *runtime, ic *rowio.IndexCodec, key, primary keys.Key, old, row []types.Datum) error {
 	was, err := ic.EncodeValue(old)
 	if err != nil {

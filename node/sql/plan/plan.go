@@ -67,7 +67,7 @@ type Plan struct {
 	Tables, Written map[catalog.ID]*catalog.Table
 	// Access is what the user who runs the plan must be allowed to do.
 	Access []bind.Access
-	// Frozen: the statement must be planned anew for every execution, because a literal in
+	// Frozen: the statement must be planned again for every execution, because a literal in
 	// it was read ('now', 'name'::regclass).
 	Frozen bool
 	// Locks: SELECT FOR UPDATE and its like.

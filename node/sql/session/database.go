@@ -11,7 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
-// clients knows who is connected to the cluster. It implements ddl.Clients.
+// clients knows which sessions are connected to the cluster. It implements ddl.Clients.
 type clients struct{ s *Session }
 
 // As in PostgreSQL: a client that closes its connection is gone a moment later.

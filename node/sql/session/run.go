@@ -29,7 +29,7 @@ type planned struct {
 	schemas *catalog.Searched // where its relations were found
 }
 
-// replan makes the plan anew.
+// replan plans the statement again.
 func (p *prepared) replan(ctx context.Context) error {
 	return p.replanIn(ctx, p.s.planContext(ctx))
 }

@@ -64,7 +64,7 @@ type Session struct {
 
 	activity   atomic.Pointer[activity]           // for pg_stat_activity
 	kvActive   atomic.Pointer[txn.Txn]            // the block's transaction, for pg_locks
-	viewActive atomic.Pointer[catalog.Collection] // view, for who waits for what it holds
+	viewActive atomic.Pointer[catalog.Collection] // view, for sessions that wait for what it holds
 	oldest     atomic.Int64                       // where the open transaction began to read, in nanoseconds; 0: none is open
 
 	steps steps

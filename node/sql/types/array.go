@@ -134,8 +134,9 @@ func (p *arrayParser) bounds() (lower, lens []int32, err error) {
 	return lower, lens, nil
 }
 
-// CheckDims refuses arrays of more than maxArrayDims dimensions. Whoever adds one asks: such an array can't be read
-// from a row again, and printing one with millions would end the process (Go's stack has a limit).
+// CheckDims refuses arrays of more than maxArrayDims dimensions. Code that adds a dimension must call it. Such
+// an array can't be read from a row again, and printing one with millions would end the process (Go's stack has
+// a limit).
 func CheckDims(n int) error {
 	if n > maxArrayDims {
 		return pgerror.New(pgerrcode.ProgramLimitExceeded, "number of array dimensions (%d) exceeds the maximum allowed (%d)", n, maxArrayDims)

@@ -12,7 +12,7 @@ const (
 )
 
 // ReadBytes bounds what a value of a type takes once it was read from src, and while it is. isBinary says
-// that ParseBinary reads it, not ParseText. Who reads values of any size charges that first.
+// that ParseBinary reads it, not ParseText. A caller that reads values of any size charges that first.
 func ReadBytes[T string | []byte](oid OID, isBinary bool, src T) int64 {
 	size := datumBytes + 2*int64(len(src))
 	elem := oid

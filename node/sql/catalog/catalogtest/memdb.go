@@ -433,7 +433,7 @@ func (t *Txn) Commit() error {
 		last := vs[len(vs)-1]
 		if w.cond.MustBeAbsent && last.value != nil {
 			if t.ts.Less(last.at) {
-				return ErrRetry // who read it with a lock would have waited
+				return ErrRetry // a locking read would have waited
 			}
 			return &kv.ConditionFailedError{Key: keys.Key(k), Actual: last.value}
 		}

@@ -87,7 +87,7 @@ type Result struct {
 	// Written are those that the statement writes.
 	Written map[catalog.ID]*catalog.Table
 	// Frozen: a literal was read whose meaning changes with time or with names ('now',
-	// 'x'::regclass): another execution of the same text must bind anew.
+	// 'x'::regclass): another execution of the same text must bind again.
 	Frozen bool
 	// Locks: SELECT FOR UPDATE or the like.
 	Locks bool

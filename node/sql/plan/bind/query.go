@@ -155,7 +155,7 @@ func (b *Binder) setOp(s *ast.SelectStmt, outer *scope) (*query, error) {
 	l.trim()
 	r.trim()
 	n.L, n.R = l.node, r.node
-	// A copy: who converts a result column later must not change what the operation yields.
+	// A copy: a later conversion of a result column must not change what the operation yields.
 	q := &query{node: n, cols: append([]logical.Column(nil), n.Columns...)}
 	keys, err := b.outputOrder(s.SortClause, q.cols)
 	if err != nil {

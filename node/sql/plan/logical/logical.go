@@ -308,7 +308,7 @@ type CTEScan struct {
 func (n *CTEScan) Cols() []Column { return n.Columns }
 func (n *CTEScan) Inputs() []Node { return nil }
 
-// LockRows locks the rows that its input yields, reading them anew.
+// LockRows locks the rows that its input yields, and reads them again.
 type LockRows struct {
 	In    Node
 	Scans []*Scan // with KeyCols

@@ -62,7 +62,7 @@ func inlineCTEs(q *logical.Query) []*logical.CTE {
 	return stay
 }
 
-// rounds finds the WITH queries that must be computed anew in each round of a recursive one: those that
+// rounds finds the WITH queries that must be recomputed in each round of a recursive one: those that
 // read its last round's rows, in its step, and those that read them.
 func (b *builder) rounds(stay []*logical.CTE) {
 	of := map[*logical.CTE]map[*logical.CTE]bool{}

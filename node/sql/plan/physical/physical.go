@@ -278,7 +278,7 @@ type CTE struct {
 	Read  bool // by the main query, or in an expression
 	Index int
 	// Rounds are the WITH queries of Step whose rows depend on those that Step reads: they are
-	// computed anew in each round.
+	// recomputed in each round.
 	Rounds []*CTE
 }
 
