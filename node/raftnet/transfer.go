@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -59,7 +58,7 @@ func (t *RangeTransport) Transfer(ctx context.Context, target raft.ServerID, why
 func (t *RangeTransport) runTransfer(r *raft.Raft, term uint64, target raft.ServerID) error {
 	f := r.LeadershipTransferToServer(target, raft.ServerAddress(target))
 	done, end := make(chan error, 1), make(chan struct{})
-	endWith(f, end)
+	EndFutureWith(f, end)
 	defer close(end)
 	go func() { done <- f.Error() }()
 	late := time.NewTimer(t.router.cfg.TokenLife)
@@ -88,19 +87,6 @@ func (t *RangeTransport) runTransfer(r *raft.Raft, term uint64, target raft.Serv
 // or raft does not end a transfer.
 func (t *RangeTransport) leaseless(r *raft.Raft, term uint64) bool {
 	return r.State() == raft.Leader && r.CurrentTerm() == term && (t.dropped.Load() >= term || t.stuck.Load() == term)
-}
-
-// endWith makes a raft future fail when end is closed. A transfer that raft had not taken up
-// when it was shut down is never answered, and the exported field for that, ShutdownCh of
-// the future, can't be reached by type.
-func endWith(f raft.Future, end chan struct{}) {
-	v := reflect.ValueOf(f)
-	if v.Kind() != reflect.Pointer {
-		return // an immediate error
-	}
-	if field := v.Elem().FieldByName("ShutdownCh"); field.IsValid() && field.CanSet() && field.Type() == reflect.TypeOf(end) {
-		field.Set(reflect.ValueOf(end))
-	}
 }
 
 // maxTransferLag is how many entries a transfer's target may still lack.

@@ -299,7 +299,7 @@ func (r *reports) hear(leads bool, now uint64) (lost, won bool) {
 // false if that has to be tried again, and the term if it was reported.
 func (g *Group) lead(inst *instance) (reported uint64, done bool) {
 	f := inst.raft.Apply(raftcmd.NewEntry(nil), 0)
-	endOnShutdown(f, inst.down)
+	raftnet.EndFutureWith(f, inst.down)
 	if err := f.Error(); err != nil {
 		// Deposed already, which LeaderCh says, unless raft still ends a transfer that an
 		// earlier term began: it refuses every entry meanwhile.
@@ -325,7 +325,7 @@ func (g *Group) apply(entry []byte) raft.ApplyFuture {
 		return failedApply{raft.ErrNotLeader}
 	}
 	f := inst.raft.Apply(entry, 0)
-	endOnShutdown(f, inst.down)
+	raftnet.EndFutureWith(f, inst.down)
 	return f
 }
 
@@ -478,7 +478,7 @@ func (g *Group) ChangeConfig(ctx context.Context, kind Change, id raft.ServerID,
 		default:
 			f = inst.raft.RemoveServer(id, expect, wait)
 		}
-		endOnShutdown(f, inst.down)
+		raftnet.EndFutureWith(f, inst.down)
 		done <- f.Error()
 	}()
 	select {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -199,18 +198,5 @@ func classify(err error) error {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	default:
 		return fmt.Errorf("%w: %w", ErrAmbiguous, err)
-	}
-}
-
-// endOnShutdown makes a raft future fail when done is closed. raft answers every future on
-// shutdown but those that wait for its FSM goroutine, and its own remedy, the exported field
-// ShutdownCh of a future, can't be reached by type: the futures' types are not exported.
-func endOnShutdown(f raft.Future, done chan struct{}) {
-	v := reflect.ValueOf(f)
-	if v.Kind() != reflect.Pointer {
-		return // an immediate error
-	}
-	if field := v.Elem().FieldByName("ShutdownCh"); field.IsValid() && field.CanSet() && field.Type() == reflect.TypeOf(done) {
-		field.Set(reflect.ValueOf(done))
 	}
 }
