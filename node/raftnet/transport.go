@@ -62,6 +62,8 @@ type RangeConfig struct {
 
 // LeaseStatus is what a replica asks before it serves.
 type LeaseStatus struct {
+	// Valid: this node is leader, a quorum supports it in Term and its current epoch, and an
+	// entry of Term was applied (SAFETY S2 a-c).
 	Valid bool
 	// Term in which this node leads, if Valid.
 	Term uint64

@@ -94,9 +94,6 @@ func (r *Replica) RangeID() keys.RangeID { return r.desc.Load().RangeID }
 // Desc returns the range's descriptor as applied here. It must not be changed.
 func (r *Replica) Desc() *kv.RangeDescriptor { return r.desc.Load() }
 
-// Group returns the range's raft group.
-func (r *Replica) Group() Group { return r.cfg.Group }
-
 // GCThreshold returns the threshold below which reads fail (S25).
 func (r *Replica) GCThreshold() hlc.Timestamp { return *r.gcThreshold.Load() }
 

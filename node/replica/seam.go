@@ -11,23 +11,14 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/replica/raftcmd"
 	"github.com/atolldb/atoll/node/storage"
 )
 
 // LeaseStatus is what a range's raft group knows of the lease on this node, now.
-type LeaseStatus struct {
-	// Valid: this node is leader, a quorum supports it in Term and its current epoch, and an
-	// entry of Term was applied (SAFETY S2 a-c).
-	Valid bool
-	// Term is the raft term; it names the lease term of a leaseholder.
-	Term uint64
-	// ReadLimit is h + D: nothing later is served (S2 d).
-	ReadLimit hlc.Timestamp
-	// Leader is the node that probably holds the lease; 0 when unknown.
-	Leader keys.NodeID
-}
+type LeaseStatus = raftnet.LeaseStatus
 
 // Result says where a command was applied.
 type Result struct {
@@ -46,7 +37,7 @@ var (
 	ErrAmbiguous = errors.New("result of the command is unknown")
 )
 
-// Group is one range's raft group as the replica needs it. Package store implements it with package group.
+// Group is one range's raft group as the replica needs it. group.Group implements it.
 type Group interface {
 	// Lease is cheap: every request asks twice.
 	Lease() LeaseStatus

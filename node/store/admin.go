@@ -123,7 +123,7 @@ func (s *Store) split(ctx context.Context, r *rep, rr *replica.Replica, at keys.
 	cmd := s.command(frozen.Term)
 	locks, mark := frozen.LocksFrom(at)
 	cmd.Split = &raftcmd.SplitTrigger{Left: l, Right: rt, HighWater: frozen.HighWater.Max(mark), Locks: locks}
-	if _, err := r.Propose(ctx, cmd); err != nil {
+	if _, err := r.group.Load().Propose(ctx, cmd); err != nil {
 		return nil, nil, err
 	}
 	return &l, &rt, nil

@@ -110,7 +110,7 @@ func (s *Store) followConfig(ctx context.Context, r *rep) error {
 	}
 	cmd := s.command(term)
 	cmd.ChangeDesc = &d
-	_, err := r.Propose(ctx, cmd)
+	_, err := r.group.Load().Propose(ctx, cmd)
 	return err
 }
 
@@ -191,7 +191,7 @@ func (s *Store) reserveReplicaID(ctx context.Context, r *rep, atLeast keys.Repli
 	d.Generation++
 	cmd := s.command(term)
 	cmd.ChangeDesc = &d
-	_, err := r.Propose(ctx, cmd)
+	_, err := r.group.Load().Propose(ctx, cmd)
 	return id, err
 }
 

@@ -156,9 +156,9 @@ func (s *Store) survey(ctx context.Context, r *rep) (*survey, error) {
 	v := &survey{desc: r.desc().Clone(), sums: map[keys.ReplicaID][32]byte{}}
 	cmd := s.command(term)
 	cmd.ID, cmd.Digest = newID(), true
-	_, _, dedupLowWater := r.LookupCommand(cmd.ID)
+	_, _, dedupLowWater := r.group.Load().LookupCommand(cmd.ID)
 	cmd.IssuedAt = max(s.cfg.Clock.Now().WallNanos, dedupLowWater+1) // a merge leaves it in the future for a moment (S20)
-	if _, err := r.Propose(ctx, cmd); err != nil {
+	if _, err := r.group.Load().Propose(ctx, cmd); err != nil {
 		return nil, proposeError(err)
 	}
 	own, pos, err := s.digests.wait(ctx, cmd.ID)

@@ -322,7 +322,7 @@ func (m *merge) proposeFreeze(ctx context.Context) error {
 	}
 	cmd := m.s.command(latched.Term)
 	cmd.Freeze = &m.freeze
-	_, err = m.right.Propose(ctx, cmd)
+	_, err = m.right.group.Load().Propose(ctx, cmd)
 	return err
 }
 
@@ -417,7 +417,7 @@ func (m *merge) propose(ctx context.Context) (*kv.RangeDescriptor, error) {
 		HighWater: m.right.replica.Load().Served(),
 		// No clock that a command was issued by is ahead by more.
 		DedupLowWater: m.s.cfg.Clock.Now().Add(m.s.cfg.Clock.MaxOffset()).WallNanos}
-	if _, err := m.left.Propose(ctx, cmd); err != nil {
+	if _, err := m.left.group.Load().Propose(ctx, cmd); err != nil {
 		return nil, err
 	}
 	return &merged, nil
@@ -431,7 +431,7 @@ func (s *Store) unfreeze(ctx context.Context, r *rep, attempt raftcmd.ID) error 
 	}
 	cmd := s.command(term)
 	cmd.Unfreeze = &raftcmd.UnfreezeTrigger{Attempt: attempt}
-	if _, err := r.Propose(ctx, cmd); err != nil {
+	if _, err := r.group.Load().Propose(ctx, cmd); err != nil {
 		return err
 	}
 	s.metrics.mergesAbandoned.Inc()
@@ -502,7 +502,7 @@ func (s *Store) AbandonMerge(ctx context.Context, rr *replica.Replica, req *kv.A
 		d.Generation++
 		cmd := s.command(term)
 		cmd.ChangeDesc = &d
-		if _, err := r.Propose(ctx, cmd); err != nil {
+		if _, err := r.group.Load().Propose(ctx, cmd); err != nil {
 			return nil, proposeError(err)
 		}
 		return &kv.AbandonMergeResponse{}, nil
@@ -528,7 +528,7 @@ func (s *Store) pin(ctx context.Context, r *rep) (*kv.RangeDescriptor, error) {
 	d.Pinned = true
 	cmd := s.command(term)
 	cmd.ChangeDesc = &d
-	if _, err := r.Propose(ctx, cmd); err != nil {
+	if _, err := r.group.Load().Propose(ctx, cmd); err != nil {
 		return nil, proposeError(err)
 	}
 	if err := s.writeMeta(ctx, &d); err != nil {

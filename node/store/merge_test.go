@@ -246,7 +246,7 @@ func TestAbandonedMergeIsRejected(t *testing.T) {
 		merged.End, merged.Generation = m.r.End, m.l.Generation+1
 		cmd := m.s.command(term)
 		cmd.Merge = &raftcmd.MergeTrigger{Attempt: m.freeze.Attempt, Merged: merged, LeftGeneration: m.l.Generation, Right: m.r.RangeID}
-		_, err = m.left.Propose(t.Context(), cmd)
+		_, err = m.left.group.Load().Propose(t.Context(), cmd)
 		require.ErrorContains(t, err, "merge into")
 		require.NoError(t, c.nodes[0].put(t.Context(), tkey(7), "b"))
 		c.whole(3)

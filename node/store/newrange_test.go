@@ -162,7 +162,7 @@ func TestSplitAppliedWhileStarting(t *testing.T) {
 		running := n.store.get(2)
 		st := running.group.Load().State()
 		r := &rep{s: n.store, rangeID: 2, id: running.id, trans: running.trans}
-		r.initialize(&st)
+		r.initialize(r.newGroup(nil, false), &st)
 		split := raftcmd.SplitTrigger{Left: st.Desc.Clone(), Right: kv.RangeDescriptor{RangeID: 99, Start: tkey(900), End: tkey(901), Generation: 2}}
 		split.Left.End, split.Left.Generation = tkey(900), 2
 		r.SplitApplied(split, 1, hlc.Timestamp{})

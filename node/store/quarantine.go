@@ -103,17 +103,17 @@ func (s *Store) recordMute(r *rep) error {
 	return s.log.UpdateLocal(func(u *storage.LocalUpdate) error { return setRecord(u, rec) })
 }
 
-// openForgotten opens a replica whose log lacks what its state has applied. It is muted first, durably,
+// startForgotten starts a replica whose log lacks what its state has applied. It is muted first, durably,
 // and goes on from its state: it may still help others to catch up, until it is replaced (S18).
-func (r *rep) openForgotten(log *storage.RaftLog, cause error) (*group.Group, error) {
+func (r *rep) startForgotten(g *group.Group, cause error) error {
 	r.s.logger.Error("a replica has lost a part of its raft log and is quarantined: it serves nothing, does not vote and waits to be replaced. Check this node's disk, and whether its files were restored or removed",
 		"range", r.rangeID, "replica", r.id, "err", cause)
 	r.trans.Mute()
 	r.inQuarantine.Store(true)
 	if err := r.s.recordMute(r); err != nil {
-		return nil, err
+		return err
 	}
-	return r.open(log, true)
+	return g.Start(true)
 }
 
 // contradicted is called when the range's leader has other entries than those that were applied here.
@@ -185,7 +185,7 @@ func (s *Store) quarantine(ctx context.Context, r *rep, id keys.ReplicaID, q kv.
 	d.Generation++
 	cmd := s.command(term)
 	cmd.ChangeDesc = &d
-	if _, err := r.Propose(ctx, cmd); err != nil {
+	if _, err := r.group.Load().Propose(ctx, cmd); err != nil {
 		return proposeError(err)
 	}
 	s.metrics.quarantines.Inc()

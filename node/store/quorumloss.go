@@ -89,7 +89,7 @@ func (s *Store) describe(r *rep) (recovery.Replica, error) {
 	if r.witness {
 		v.Role = recovery.Witness // S22: it has none of the data
 	}
-	l := r.Lease()
+	l := r.lease()
 	v.Lease = l.Valid
 	if l.Leader != s.cfg.Node && l.Leader != 0 && s.cfg.Support.Live(l.Leader) && r.hasLeader() {
 		v.Leader = l.Leader

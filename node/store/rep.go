@@ -1,9 +1,7 @@
 package store
 
 import (
-	"context"
 	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"sync/atomic"
@@ -108,10 +106,7 @@ func (r *rep) isGone(id keys.ReplicaID) bool {
 	return gone
 }
 
-var (
-	_ replica.Group = (*rep)(nil)
-	_ group.Events  = (*rep)(nil)
-)
+var _ group.Events = (*rep)(nil)
 
 // start opens a recorded replica.
 func (s *Store) start(rec replicaRecord) (*rep, error) {
@@ -140,8 +135,52 @@ func (s *Store) startFrom(rec replicaRecord, st *group.State, inherited *replica
 	if err != nil {
 		return nil, err
 	}
-	r.trans, err = s.cfg.Router.Add(raftnet.RangeConfig{
-		Range: rec.rangeID, Replica: rec.replica, Witness: rec.witness,
+	r.trans, err = s.cfg.Router.Add(r.transportConfig())
+	if err != nil {
+		return nil, err
+	}
+	if rec.state == recordMute {
+		r.trans.Mute()
+		r.inQuarantine.Store(true)
+	}
+	g := r.newGroup(log, !st.Initialized())
+	if st.Initialized() {
+		r.initialize(g, st)
+	}
+	err = g.Start(rec.state == recordMute)
+	if errors.Is(err, group.ErrForgotten) {
+		err = r.startForgotten(g, err)
+	}
+	if err != nil {
+		_ = r.trans.Close()
+		return nil, err
+	}
+	r.group.Store(g)
+	s.mu.Lock()
+	if s.closed {
+		s.mu.Unlock()
+		r.close()
+		return nil, errClosed
+	}
+	s.replicas[rec.rangeID] = r
+	if st.Initialized() {
+		delete(s.pending, rec.rangeID)
+	}
+	s.sorted.Store(nil)
+	s.mu.Unlock()
+	if g.AppliedTerm() > 0 {
+		// It may have become leader before the group was known here.
+		if term, ok := g.Leading(); ok && g.AppliedTerm() == term {
+			r.onLead(term)
+		}
+	}
+	return r, nil
+}
+
+// transportConfig lets the transport ask the parts that are made after it, once they exist.
+func (r *rep) transportConfig() raftnet.RangeConfig {
+	return raftnet.RangeConfig{
+		Range: r.rangeID, Replica: r.id, Witness: r.witness,
 		AppliedTerm: func() uint64 {
 			if g := r.group.Load(); g != nil {
 				return g.AppliedTerm()
@@ -172,54 +211,16 @@ func (s *Store) startFrom(rec replicaRecord, st *group.State, inherited *replica
 			}
 			return nil
 		},
-	})
-	if err != nil {
-		return nil, err
 	}
-	if rec.state == recordMute {
-		r.trans.Mute()
-		r.inQuarantine.Store(true)
-	}
-	if st.Initialized() {
-		r.initialize(st)
-	}
-	g, err := r.open(log, rec.state == recordMute)
-	if errors.Is(err, group.ErrForgotten) {
-		g, err = r.openForgotten(log, err)
-	}
-	if err != nil {
-		_ = r.trans.Close()
-		return nil, err
-	}
-	r.group.Store(g)
-	s.mu.Lock()
-	if s.closed {
-		s.mu.Unlock()
-		r.close()
-		return nil, errClosed
-	}
-	s.replicas[rec.rangeID] = r
-	if st.Initialized() {
-		delete(s.pending, rec.rangeID)
-	}
-	s.sorted.Store(nil)
-	s.mu.Unlock()
-	if g.AppliedTerm() > 0 {
-		// It may have become leader before the group was known here.
-		if term, ok := g.Leading(); ok && g.AppliedTerm() == term {
-			r.onLead(term)
-		}
-	}
-	return r, nil
 }
 
-// open starts the replica's raft group. forgotten: it is known to have lost entries.
-func (r *rep) open(log *storage.RaftLog, forgotten bool) (*group.Group, error) {
+// newGroup makes the replica's raft group. empty: the replica begins without data.
+func (r *rep) newGroup(log *storage.RaftLog, empty bool) *group.Group {
 	c := &r.s.cfg
-	return group.Open(group.Config{
-		RangeID: r.rangeID, Replica: r.id, Node: c.Node, Witness: r.witness, Empty: r.replica.Load() == nil, State: r.s.state, Log: log,
-		Transport: r.trans, Bind: r.trans.SetRaft, Lease: r.transportLease, Led: r.trans.Led, Events: r,
-		OnLead: r.onLead, OnLost: r.onLost, SendSnapshot: r.sendSnapshot, Forgotten: forgotten, OnForgotten: r.contradicted,
+	return group.New(group.Config{
+		RangeID: r.rangeID, Replica: r.id, Node: c.Node, Witness: r.witness, Empty: empty, State: r.s.state, Log: log,
+		Transport: r.trans, Leases: r.trans, Events: r,
+		OnLead: r.onLead, SendSnapshot: r.sendSnapshot, OnForgotten: r.contradicted, Pause: c.Pause,
 		OnFatal: c.OnFatal, Logger: c.Logger, ShortLog: c.ShortLog, RememberIDs: c.RememberIDs,
 	})
 }
@@ -227,14 +228,14 @@ func (r *rep) open(log *storage.RaftLog, forgotten bool) (*group.Group, error) {
 var errClosed = errors.New("store: the store is closed")
 
 // initialize makes the request path, once the replica holds data.
-func (r *rep) initialize(st *group.State) {
+func (r *rep) initialize(g *group.Group, st *group.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed || r.replica.Load() != nil {
 		return
 	}
 	rr := replica.New(replica.Config{
-		Desc: st.Desc, Node: r.s.cfg.Node, Group: r, Engine: r.s.state, Clock: r.s.cfg.Clock,
+		Desc: st.Desc, Node: r.s.cfg.Node, Group: g, Engine: r.s.state, Clock: r.s.cfg.Clock,
 		Sender: &r.s.sender, Admin: r.s, Pushdown: r.s.cfg.Pushdown, Cores: r.s.cfg.Turns, GCThreshold: st.GCThreshold,
 		Closed: r.closedState, Admit: r.admit, Metrics: r.s.replMet, Log: r.s.cfg.Logger, Limits: r.s.cfg.Limits, Pause: r.s.cfg.Pause,
 	})
@@ -247,6 +248,7 @@ func (r *rep) initialize(st *group.State) {
 		r.frozen.Store(st.Frozen)
 		rr.OnFrozen(0)
 	}
+	g.Attach(rr) // REQUIRES: before onLead can find it. The loss of each lease that it gets must reach it.
 	r.replica.Store(rr)
 }
 
@@ -278,43 +280,12 @@ func (r *rep) desc() *kv.RangeDescriptor {
 	return nil
 }
 
-func (r *rep) transportLease() replica.LeaseStatus {
-	l := r.trans.Lease()
-	return replica.LeaseStatus{Valid: l.Valid, Term: l.Term, ReadLimit: l.ReadLimit, Leader: l.Leader}
-}
-
-// Lease implements replica.Group.
-func (r *rep) Lease() replica.LeaseStatus {
-	if r.group.Load() == nil {
-		return replica.LeaseStatus{}
-	}
-	return r.transportLease()
-}
-
-// Propose implements replica.Group.
-func (r *rep) Propose(ctx context.Context, cmd *raftcmd.Command) (replica.Result, error) {
-	g := r.group.Load()
-	if g == nil {
-		return replica.Result{}, fmt.Errorf("%w: the replica is starting", replica.ErrRejected)
-	}
-	r.s.pause()
-	return g.Propose(ctx, cmd)
-}
-
-// LookupCommand implements replica.Group.
-func (r *rep) LookupCommand(id [16]byte) (outcome []byte, applied bool, dedupLowWater int64) {
+// lease returns what this replica knows of the range's lease; nothing while it starts.
+func (r *rep) lease() replica.LeaseStatus {
 	if g := r.group.Load(); g != nil {
-		return g.LookupCommand(id)
+		return g.Lease()
 	}
-	return nil, false, math.MaxInt64 // nothing is known
-}
-
-// Preceding implements replica.Group.
-func (r *rep) Preceding() uint64 {
-	if g := r.group.Load(); g != nil {
-		return g.Preceding()
-	}
-	return math.MaxUint64 // nothing is known
+	return replica.LeaseStatus{}
 }
 
 func (r *rep) onLead(term uint64) {
@@ -339,15 +310,9 @@ func (r *rep) onLead(term uint64) {
 	}
 }
 
-func (r *rep) onLost() {
-	if rr := r.replica.Load(); rr != nil {
-		rr.OnLeaseLost()
-	}
-}
-
 // leads reports whether this node holds the lease, and its term.
 func (r *rep) leads() (uint64, bool) {
-	l := r.Lease()
+	l := r.lease()
 	return l.Term, l.Valid
 }
 
@@ -384,20 +349,13 @@ func (r *rep) DescriptorApplied(desc kv.RangeDescriptor) {
 		rr.OnDescriptor(desc)
 	} else if g := r.group.Load(); g != nil {
 		st := g.State()
-		r.initialize(&st)
+		r.initialize(g, &st)
 	}
 	if q := r.quarantineOf(&desc); q != kv.Trusted {
 		r.enterQuarantine(q)
 	}
 	if desc.RangeID == keys.MetaRangeID {
 		r.s.spawn(func() { r.s.learnMeta(desc) })
-	}
-}
-
-// GCThresholdApplied implements group.Events.
-func (r *rep) GCThresholdApplied(ts hlc.Timestamp) {
-	if rr := r.replica.Load(); rr != nil {
-		rr.OnGCThreshold(ts)
 	}
 }
 

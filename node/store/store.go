@@ -465,7 +465,7 @@ func (s *Store) Ranges() []RangeInfo {
 		} else {
 			i.Desc.RangeID = r.rangeID
 		}
-		l := r.Lease()
+		l := r.lease()
 		i.Lease, i.Leader, i.Term = l.Valid, l.Leader, l.Term
 		i.Applied, i.Bytes = r.info()
 		out = append(out, i)
@@ -487,7 +487,7 @@ func (s *Store) LockWaits(limit int) (out []concurrency.Wait) {
 // It is cheaper than Ranges.
 func (s *Store) Leases(f func(keys.RangeID, replica.LeaseStatus)) {
 	for _, r := range s.all() {
-		f(r.rangeID, r.Lease())
+		f(r.rangeID, r.lease())
 	}
 }
 

@@ -18,16 +18,15 @@ import (
 	"github.com/atolldb/atoll/node/storage"
 )
 
-// Events are what applying the log, or a snapshot, tells the store. They are called from
-// the goroutine that applies, in log order, after the state is written; they must not block.
+// Events are what applying the log, or a snapshot, tells the store: what changes the range itself. A plain write
+// causes none. They are called from the goroutine that applies, in log order, after the state is written; they
+// must not block.
 type Events interface {
 	// SplitApplied: the range gave up its right side, in an entry of term. Before the right side sends or answers
 	// any raft message, the state engine must be flushed (SAFETY S20).
 	SplitApplied(split raftcmd.SplitTrigger, term uint64, gc hlc.Timestamp)
 	// DescriptorApplied: a replica change or a snapshot brought another descriptor.
 	DescriptorApplied(desc kv.RangeDescriptor)
-	// GCThresholdApplied: versions at or below ts may be gone (S25).
-	GCThresholdApplied(ts hlc.Timestamp)
 	// FrozenApplied: the range was frozen for a merge, in an entry of term (0: a snapshot says so), or
 	// (nil) is not frozen (S20).
 	FrozenApplied(t *raftcmd.FreezeTrigger, term uint64)
@@ -51,6 +50,9 @@ type fsm struct {
 	remember int // IDs; 0: the default
 	self     raft.ServerID
 	witness  bool // only structure is applied (S22)
+
+	// onGCThreshold is called in order with events: versions at or below its argument may be gone (S25).
+	onGCThreshold func(hlc.Timestamp)
 
 	appliedTerm  atomic.Uint64          // of the newest applied entry, for the lease (S2 c)
 	preceding    atomic.Uint64          // the highest term of an applied entry below that which another replica led
@@ -322,7 +324,7 @@ func (a *application) command(c *raftcmd.Command) error {
 	}
 	if f.st.GCThreshold.Less(c.GCThreshold) {
 		f.st.GCThreshold = c.GCThreshold
-		a.events = append(a.events, func(e Events, _ hlc.Timestamp) { e.GCThresholdApplied(c.GCThreshold) })
+		a.events = append(a.events, func(Events, hlc.Timestamp) { f.onGCThreshold(c.GCThreshold) })
 		if err := writeTimestamp(a.b, f.ids.rangeID, gcSuffix, c.GCThreshold); err != nil {
 			return err
 		}

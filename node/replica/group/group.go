@@ -33,6 +33,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +41,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/raftnet"
 	"github.com/atolldb/atoll/node/replica"
@@ -63,36 +65,39 @@ type Config struct {
 	Log   *storage.RaftLog
 	// Transport serves this range on this node; it outlives the raft instances.
 	Transport Transport
-	// Bind is called with every raft instance before it hears its first message: the
-	// transport's lease and guards look at it.
-	Bind func(*raft.Raft)
-	// Lease is the transport's view of the lease.
-	Lease func() replica.LeaseStatus
-	// Led reports whether this replica led a term. It may have forgotten. May be nil.
-	Led func(term uint64) bool
+	// Leases is the same transport's part in leases. nil: there is never a lease.
+	Leases Leases
 	// Events take what is applied. May be nil.
 	Events Events
-	// OnLead is called when this replica leads term and has applied an entry of it; OnLost
-	// when it leads no more. Neither may block for long, or call Close.
+	// OnLead is called when this replica leads term and has applied an entry of it. It may not
+	// block for long, or call Close.
 	OnLead func(term uint64)
-	OnLost func()
 	// SendSnapshot streams a snapshot to a follower; nil refuses.
 	SendSnapshot func(ctx context.Context, o Outgoing) (Installed, error)
-	// Forgotten: the replica is known to have lost entries, and does not vote. Its log is made to fit its
-	// state, instead of an ErrForgotten.
-	Forgotten bool
 	// OnForgotten is called when the range's leader lacks entries that this replica has applied, or has
 	// others in their place: voters have forgotten them (S18). It may be called again, and must not block.
 	OnForgotten func(error)
 	// OnFatal is called once when the replica can't go on.
 	OnFatal func(error)
 	Logger  *slog.Logger
+	// Pause, if not nil, is called before a proposal. The simulator lets time pass there.
+	Pause func()
 	// ShortLog, if not 0, is how many entries stay in the log, for whomever: the simulator wants
 	// followers that need snapshots.
 	ShortLog uint64
 	// RememberIDs, if not 0, is how many command IDs the range remembers (S12). All replicas must
 	// have the same: only the simulator sets it.
 	RememberIDs int
+}
+
+// Leases decides whether a leader holds the lease. raftnet.RangeTransport implements it.
+type Leases interface {
+	// SetRaft is called with every raft instance before it hears its first message.
+	SetRaft(*raft.Raft)
+	// Lease returns the lease as it is now.
+	Lease() raftnet.LeaseStatus
+	// Led reports whether this replica led a term. It may have forgotten.
+	Led(term uint64) bool
 }
 
 // Group is one replica's raft group.
@@ -103,6 +108,11 @@ type Group struct {
 	prop   *proposer
 	peers  peers
 	logger *slog.Logger
+
+	// started is set when Start has succeeded. Until then fsm, log and prop are not to be used.
+	started     atomic.Bool
+	lostEntries bool                            // see Start
+	replica     atomic.Pointer[replica.Replica] // see Attach
 
 	mu     storage.Lock // serialises open, install and close
 	closed bool
@@ -126,41 +136,73 @@ var currentTermKey = []byte("CurrentTerm")
 // ServerID names a replica within raft; it is its address as well (SAFETY S29).
 func ServerID(node keys.NodeID, id keys.ReplicaID) raft.ServerID { return raftnet.ServerID(node, id) }
 
-// Open starts the replica from what the engines hold. A replica without data waits for a
-// leader's snapshot.
-func Open(cfg Config) (*Group, error) {
+// New returns a group that does not run yet, so that replica.New can have it before the first entry is
+// applied. Until Start succeeds, only Attach and the methods of replica.Group may be called.
+func New(cfg Config) *Group {
 	g := &Group{cfg: cfg, logger: cfg.Logger, mu: storage.NewLock()}
 	if g.logger == nil {
 		g.logger = slog.Default()
 	}
 	g.logger = g.logger.With("node", cfg.Node, "range", cfg.RangeID, "replica", cfg.Replica)
+	return g
+}
+
+// Attach names the replica that serves the group's requests. The group tells it when leadership is
+// lost, and when a GC threshold is applied.
+func (g *Group) Attach(r *replica.Replica) { g.replica.Store(r) }
+
+func (g *Group) reportLost() {
+	if r := g.replica.Load(); r != nil {
+		r.OnLeaseLost()
+	}
+}
+
+func (g *Group) reportGCThreshold(ts hlc.Timestamp) {
+	if r := g.replica.Load(); r != nil {
+		r.OnGCThreshold(ts)
+	}
+}
+
+// Start runs the group from what the engines hold. A replica without data waits for a leader's snapshot.
+// After an error nothing runs, and Start may be called again.
+//
+// forgotten says that the replica is known to have lost entries, and does not vote. Its log is then made
+// to fit its state, instead of an ErrForgotten.
+func (g *Group) Start(forgotten bool) error {
+	cfg := &g.cfg
+	g.lostEntries = forgotten
 	fatal := cfg.OnFatal
 	if fatal == nil {
 		fatal = func(err error) { panic(err) }
 	}
 	g.fsm = &fsm{state: cfg.State, events: cfg.Events, fatal: fatal, remember: cfg.RememberIDs,
-		self: ServerID(cfg.Node, cfg.Replica), witness: cfg.Witness, led: cfg.Led}
+		self: ServerID(cfg.Node, cfg.Replica), witness: cfg.Witness}
+	g.fsm.onGCThreshold = g.reportGCThreshold
+	if cfg.Leases != nil {
+		g.fsm.led = cfg.Leases.Led
+	}
 	var err error
 	if cfg.Empty {
 		g.fsm.ids = newIDs(cfg.RangeID, cfg.RememberIDs)
 	} else if err = g.fsm.load(cfg.State, cfg.RangeID); err != nil {
-		return nil, err
+		return err
 	}
 	if g.log, err = openLog(cfg.Log); err != nil {
-		return nil, err
+		return err
 	}
 	g.prop = newProposer(g.apply)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.startLocked(); err != nil {
-		return nil, fmt.Errorf("group: starting range %d, replica %d: %w", cfg.RangeID, cfg.Replica, err)
+		return fmt.Errorf("group: starting range %d, replica %d: %w", cfg.RangeID, cfg.Replica, err)
 	}
-	return g, nil
+	g.started.Store(true)
+	return nil
 }
 
 func (g *Group) startLocked() error {
 	st := g.fsm.snapshotState()
-	if err := g.log.reconcile(st.Applied, g.cfg.Forgotten); err != nil {
+	if err := g.log.reconcile(st.Applied, g.lostEntries); err != nil {
 		return err
 	}
 	term, err := g.log.GetUint64(currentTermKey)
@@ -180,8 +222,8 @@ func (g *Group) startLocked() error {
 	}
 	inst := &instance{raft: r, down: make(chan struct{})}
 	inst.ctx, inst.cancel = context.WithCancel(context.Background())
-	if g.cfg.Bind != nil {
-		g.cfg.Bind(r)
+	if g.cfg.Leases != nil {
+		g.cfg.Leases.SetRaft(r)
 	}
 	g.inst.Store(inst)
 	inst.watch.Add(1)
@@ -258,8 +300,8 @@ func (g *Group) watch(inst *instance) {
 			inst.leadership.change()
 			now, _ := g.Leading()
 			lost, won := r.hear(leads, now)
-			if lost && g.cfg.OnLost != nil {
-				g.cfg.OnLost()
+			if lost {
+				g.reportLost()
 			}
 			if won {
 				lead()
@@ -269,15 +311,15 @@ func (g *Group) watch(inst *instance) {
 				lead()
 			}
 		case <-inst.down:
-			if r.led && g.cfg.OnLost != nil {
-				g.cfg.OnLost()
+			if r.led {
+				g.reportLost()
 			}
 			return
 		}
 	}
 }
 
-// reports is what OnLead and OnLost were told.
+// reports is what OnLead and the attached replica were told.
 type reports struct {
 	led      bool
 	reported uint64 // the term that OnLead named last; 0: none since
@@ -338,20 +380,29 @@ func (f failedApply) Index() uint64 { return 0 }
 
 // Lease implements replica.Group.
 func (g *Group) Lease() replica.LeaseStatus {
-	if g.cfg.Lease == nil {
+	if !g.started.Load() || g.cfg.Leases == nil {
 		return replica.LeaseStatus{}
 	}
-	return g.cfg.Lease()
+	return g.cfg.Leases.Lease()
 }
 
 // Propose implements replica.Group.
 func (g *Group) Propose(ctx context.Context, cmd *raftcmd.Command) (replica.Result, error) {
+	if !g.started.Load() {
+		return replica.Result{}, fmt.Errorf("%w: the replica is starting", replica.ErrRejected)
+	}
+	if g.cfg.Pause != nil {
+		g.cfg.Pause()
+	}
 	out, err := g.prop.propose(ctx, cmd.Encode(), cmd.EntryVersion())
 	return replica.Result{Index: out.index, Duplicate: out.duplicate}, err
 }
 
 // LookupCommand implements replica.Group.
 func (g *Group) LookupCommand(id [16]byte) (outcome []byte, applied bool, dedupLowWater int64) {
+	if !g.started.Load() {
+		return nil, false, math.MaxInt64 // nothing is known
+	}
 	return g.fsm.lookup(id)
 }
 
@@ -362,7 +413,12 @@ func (g *Group) State() State { return g.fsm.snapshotState() }
 func (g *Group) AppliedTerm() uint64 { return g.fsm.appliedTerm.Load() }
 
 // Preceding implements replica.Group.
-func (g *Group) Preceding() uint64 { return g.fsm.preceding.Load() }
+func (g *Group) Preceding() uint64 {
+	if !g.started.Load() {
+		return math.MaxUint64 // nothing is known
+	}
+	return g.fsm.preceding.Load()
+}
 
 // AppliedIndex returns the index of the newest entry applied here. Raft's internal entries
 // don't count.

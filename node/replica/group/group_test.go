@@ -129,8 +129,8 @@ func (n *testNode) open() {
 		OnFatal: func(err error) { n.t.Errorf("n%d: %v", n.id, err) },
 	}
 	n.c.conf(&cfg)
-	g, err := Open(cfg) // snapshots may come before this returns
-	require.NoError(n.t, err)
+	g := New(cfg)
+	require.NoError(n.t, g.Start(false)) // snapshots may come before this returns
 	n.mu.Lock()
 	n.g = g
 	n.mu.Unlock()
@@ -146,7 +146,6 @@ func (n *testNode) DescriptorApplied(d kv.RangeDescriptor) {
 	defer n.mu.Unlock()
 	n.descs = append(n.descs, d)
 }
-func (n *testNode) GCThresholdApplied(hlc.Timestamp) {}
 func (n *testNode) DigestRequested(_ raftcmd.ID, _ Position, s *storage.Snapshot) {
 	require.NoError(n.t, s.Close())
 }

@@ -567,7 +567,7 @@ func (g *Group) install(m *beginMsg, ingest func(old *State) error) (term uint64
 		g.cfg.Events.DescriptorApplied(st.Desc.Clone())
 		g.cfg.Events.FrozenApplied(st.Frozen, 0)
 		if !st.GCThreshold.IsEmpty() {
-			g.cfg.Events.GCThresholdApplied(st.GCThreshold)
+			g.reportGCThreshold(st.GCThreshold)
 		}
 	}
 	return term, true, nil
