@@ -101,7 +101,8 @@ type Config struct {
 // NewMetrics registers the metrics that a node's replicas share.
 func NewMetrics(reg prometheus.Registerer) (*Metrics, error) { return newMetrics(reg) }
 
-// Events that the group and the store report to a Replica (methods in replica.go, split.go):
+// Events that the group and the store report to a Replica (methods in replica.go, split.go, merge.go,
+// locks.go). The drawing in package store's comment shows who calls which:
 //
 //	OnLease(term, lowWater)     before Lease().Valid is acted on: the replica serves a term only
 //	                            after this call. lowWater is S4's mark: no read under an

@@ -17,7 +17,7 @@ import (
 // What a merge does to the replicas of a node (SAFETY S20): how the right side's replica ends.
 
 // FrozenApplied implements group.Events.
-func (r *rep) FrozenApplied(t *raftcmd.FreezeTrigger, term uint64) {
+func (r *localReplica) FrozenApplied(t *raftcmd.FreezeTrigger, term uint64) {
 	r.frozen.Store(t)
 	rr := r.replica.Load()
 	if rr == nil {
@@ -40,7 +40,7 @@ func (r *rep) FrozenApplied(t *raftcmd.FreezeTrigger, term uint64) {
 }
 
 // Absorb implements group.Events.
-func (r *rep) Absorb(right keys.RangeID) (*group.Absorbed, error) {
+func (r *localReplica) Absorb(right keys.RangeID) (*group.Absorbed, error) {
 	o := r.s.get(right)
 	if o == nil || o.group.Load() == nil {
 		return nil, fmt.Errorf("store: node %d has no replica of range %d, which range %d is to take in", r.s.cfg.Node, right, r.rangeID)
@@ -49,7 +49,7 @@ func (r *rep) Absorb(right keys.RangeID) (*group.Absorbed, error) {
 }
 
 // MergeApplied implements group.Events.
-func (r *rep) MergeApplied(merge raftcmd.MergeTrigger, gc hlc.Timestamp) {
+func (r *localReplica) MergeApplied(merge raftcmd.MergeTrigger, gc hlc.Timestamp) {
 	right := r.s.get(merge.Right)
 	if rr := r.replica.Load(); rr != nil {
 		rr.OnGCThreshold(gc)
@@ -68,7 +68,7 @@ func (r *rep) MergeApplied(merge raftcmd.MergeTrigger, gc hlc.Timestamp) {
 
 // dropMerged removes what is left of a replica whose range was merged away: its raft group, log and
 // record. Its keys belong to the left side.
-func (s *Store) dropMerged(r *rep) {
+func (s *Store) dropMerged(r *localReplica) {
 	// REQUIRES: S16, S20. No log goes before the merge is durable: the left side's log, applied anew
 	// after a crash, would find no right side.
 	if err := s.state.Flush(); err != nil {
@@ -105,7 +105,7 @@ func (s *Store) forgetMerged(id keys.RangeID, replica keys.ReplicaID) error {
 // mergedInto reports whether a descriptor shows that its range has taken this replica's in: that range
 // ended where this one begins when this one was frozen for it, and goes on beyond that now. It may have
 // been split inside this one since.
-func (r *rep) mergedInto(desc *kv.RangeDescriptor) bool {
+func (r *localReplica) mergedInto(desc *kv.RangeDescriptor) bool {
 	f, d := r.frozen.Load(), r.desc()
 	return f != nil && d != nil && f.Left == desc.RangeID && desc.Generation > f.LeftGeneration &&
 		desc.Contains(d.Start)
@@ -152,7 +152,7 @@ func (s *Store) mergedSince(d, now *kv.RangeDescriptor) bool {
 // it in: its node was no member any more when the range was frozen, or has lost its part in the left side
 // since. REQUIRES: mergedSince. Every member has durably applied the freeze before a merge (S20), so that
 // one which has not was none, and nobody waits for it.
-func (s *Store) dropLeftOver(r *rep) error {
+func (s *Store) dropLeftOver(r *localReplica) error {
 	s.structure.Lock()
 	defer s.structure.Unlock()
 	if s.get(r.rangeID) != r || r.mergedAway.Load() {

@@ -21,8 +21,8 @@ import (
 
 var _ replica.Admin = (*Store)(nil)
 
-// led returns the rep behind a replica if this node holds the lease.
-func (s *Store) led(rr *replica.Replica) (*rep, error) {
+// led returns the localReplica behind a replica if this node holds the lease.
+func (s *Store) led(rr *replica.Replica) (*localReplica, error) {
 	r := s.get(rr.RangeID())
 	if r == nil {
 		return nil, &kv.RangeNotFoundError{RangeID: rr.RangeID(), Node: s.cfg.Node}
@@ -98,7 +98,7 @@ func (s *Store) splitPinned(ctx context.Context, rr *replica.Replica, req *kv.Ad
 }
 
 // split replicates the split itself.
-func (s *Store) split(ctx context.Context, r *rep, rr *replica.Replica, at keys.Key, id keys.RangeID, pinned bool) (left, right *kv.RangeDescriptor, err error) {
+func (s *Store) split(ctx context.Context, r *localReplica, rr *replica.Replica, at keys.Key, id keys.RangeID, pinned bool) (left, right *kv.RangeDescriptor, err error) {
 	frozen, err := rr.Freeze(ctx)
 	if err != nil {
 		return nil, nil, err
@@ -158,7 +158,7 @@ func sameMembers(c raft.Configuration, d *kv.RangeDescriptor) bool {
 
 // hasMembers reports whether a descriptor's replicas are all that the range has, and will have once all of its
 // log is applied: a change of the configuration may be in there that nobody waits for any more.
-func (r *rep) hasMembers(d *kv.RangeDescriptor) bool {
+func (r *localReplica) hasMembers(d *kv.RangeDescriptor) bool {
 	g := r.group.Load()
 	raft := g.Raft()
 	return raft != nil && sameMembers(g.State().Config, d) && sameMembers(raft.GetConfiguration().Configuration(), d)
@@ -223,7 +223,7 @@ func (s *Store) TransferLease(ctx context.Context, rr *replica.Replica, req *kv.
 
 // transfer hands the range's lease to a node's voter. The transport gives the lease up
 // before it asks the target to campaign (S3).
-func (s *Store) transfer(ctx context.Context, r *rep, target keys.NodeID, why string) error {
+func (s *Store) transfer(ctx context.Context, r *localReplica, target keys.NodeID, why string) error {
 	if target == s.cfg.Node {
 		return nil
 	}

@@ -67,7 +67,7 @@ func (s *Store) changeReplicas(ctx context.Context, rr *replica.Replica, req *kv
 }
 
 // settle brings descriptor and meta record up to date before a further change (S19, S29).
-func (s *Store) settle(ctx context.Context, r *rep) error {
+func (s *Store) settle(ctx context.Context, r *localReplica) error {
 	if err := s.followConfig(ctx, r); err != nil {
 		return proposeError(err)
 	}
@@ -80,7 +80,7 @@ func (s *Store) settle(ctx context.Context, r *rep) error {
 
 // followConfig makes the descriptor say what the raft configuration is: that one is the
 // truth, and a crash between the two leaves the descriptor behind.
-func (s *Store) followConfig(ctx context.Context, r *rep) error {
+func (s *Store) followConfig(ctx context.Context, r *localReplica) error {
 	st := r.group.Load().State()
 	if sameMembers(st.Config, &st.Desc) {
 		return nil
@@ -129,7 +129,7 @@ func replicaType(sv raft.Server) (kv.ReplicaType, error) {
 }
 
 // reconfigure makes one raft configuration change and lets the descriptor follow.
-func (s *Store) reconfigure(ctx context.Context, r *rep, kind group.Change, id raft.ServerID) error {
+func (s *Store) reconfigure(ctx context.Context, r *localReplica, kind group.Change, id raft.ServerID) error {
 	ctx, cancel := context.WithTimeout(ctx, changeWait)
 	defer cancel()
 	if f := r.frozen.Load(); f != nil {
@@ -145,7 +145,7 @@ func (s *Store) reconfigure(ctx context.Context, r *rep, kind group.Change, id r
 }
 
 // addLearner makes a replica that does not vote yet: one with data, or a witness (S22).
-func (s *Store) addLearner(ctx context.Context, r *rep, node keys.NodeID, kind kv.ReplicaChangeKind) error {
+func (s *Store) addLearner(ctx context.Context, r *localReplica, node keys.NodeID, kind kv.ReplicaChangeKind) error {
 	typ, change := kv.NonVoter, group.AddLearner
 	if kind == kv.AddWitness {
 		typ, change = kv.NewWitness, group.AddWitness
@@ -180,7 +180,7 @@ func (s *Store) addLearner(ctx context.Context, r *rep, node keys.NodeID, kind k
 // again. The change that it is for may end half way, with a replica that nobody knows of. Under the same ID a
 // later leader would go on from that one's state and send it the log since: the splits and merges in there
 // concern ranges which that node may have nothing of (S18, S20).
-func (s *Store) reserveReplicaID(ctx context.Context, r *rep, atLeast keys.ReplicaID) (keys.ReplicaID, error) {
+func (s *Store) reserveReplicaID(ctx context.Context, r *localReplica, atLeast keys.ReplicaID) (keys.ReplicaID, error) {
 	term, ok := r.leads()
 	if !ok {
 		return 0, fmt.Errorf("%w: the lease of range %d is gone", replica.ErrRejected, r.rangeID)
@@ -196,14 +196,14 @@ func (s *Store) reserveReplicaID(ctx context.Context, r *rep, atLeast keys.Repli
 }
 
 // caughtUp reports whether a follower has the log.
-func (r *rep) caughtUp(id raft.ServerID) bool {
+func (r *localReplica) caughtUp(id raft.ServerID) bool {
 	g := r.group.Load()
 	p := g.Peer(id)
 	heard := min(time.Since(p.Restored), r.trans.Silence(id))
 	return !p.Lost && p.Match > 0 && p.Match+caughtUpEntries >= g.LastIndex() && heard < freshContact
 }
 
-func (s *Store) promote(ctx context.Context, r *rep, node keys.NodeID) error {
+func (s *Store) promote(ctx context.Context, r *localReplica, node keys.NodeID) error {
 	rd, ok := r.desc().Replica(node)
 	if !ok || rd.Type.Votes() {
 		return &kv.InvalidRequestError{Detail: fmt.Sprintf("node %d has no replica of %s without a vote", node, r.desc())}
@@ -236,7 +236,7 @@ func (s *Store) promote(ctx context.Context, r *rep, node keys.NodeID) error {
 var errNeedsTransfer = errors.New("store: the leaseholder's own replica can't be removed or demoted; transfer the lease first")
 
 // votesWithout refuses to take the vote of a replica that the range can't do without.
-func (s *Store) votesWithout(ctx context.Context, r *rep, rd kv.ReplicaDescriptor) error {
+func (s *Store) votesWithout(ctx context.Context, r *localReplica, rd kv.ReplicaDescriptor) error {
 	if rd.Node == s.cfg.Node {
 		return errNeedsTransfer
 	}
@@ -263,7 +263,7 @@ func (s *Store) votesWithout(ctx context.Context, r *rep, rd kv.ReplicaDescripto
 }
 
 // demote takes a replica's vote and keeps the replica.
-func (s *Store) demote(ctx context.Context, r *rep, node keys.NodeID) error {
+func (s *Store) demote(ctx context.Context, r *localReplica, node keys.NodeID) error {
 	rd, ok := r.desc().Replica(node)
 	if !ok || !rd.Type.Votes() {
 		return &kv.InvalidRequestError{Detail: fmt.Sprintf("node %d has no voter of %s", node, r.desc())}
@@ -274,7 +274,7 @@ func (s *Store) demote(ctx context.Context, r *rep, node keys.NodeID) error {
 	return s.reconfigure(ctx, r, group.Demote, raftnet.ServerID(node, rd.Replica))
 }
 
-func (s *Store) removeMember(ctx context.Context, r *rep, node keys.NodeID) error {
+func (s *Store) removeMember(ctx context.Context, r *localReplica, node keys.NodeID) error {
 	rd, ok := r.desc().Replica(node)
 	if !ok {
 		return &kv.InvalidRequestError{Detail: fmt.Sprintf("node %d has no replica of %s", node, r.desc())}

@@ -16,7 +16,7 @@ import (
 
 // closedState is what the replica may serve without the lease (S24). A replica that is not trusted
 // (S23), or whose group does not run, may serve nothing.
-func (r *rep) closedState() replica.ClosedState {
+func (r *localReplica) closedState() replica.ClosedState {
 	g := r.group.Load()
 	if g == nil || r.inQuarantine.Load() || r.witness { // a witness has no data (S22)
 		return replica.ClosedState{}

@@ -66,11 +66,11 @@ var errUnheard = errors.New("store: the replicas differ, and not all have said w
 const unheardAgain = time.Minute
 
 // nextToCompare returns the range of this node's that is overdue for longest.
-func (s *Store) nextToCompare(due map[keys.RangeID]time.Time, now time.Time) *rep {
+func (s *Store) nextToCompare(due map[keys.RangeID]time.Time, now time.Time) *localReplica {
 	if s.ctx.Err() != nil || s.full.Load() {
 		return nil
 	}
-	var next *rep
+	var next *localReplica
 	for _, r := range s.all() {
 		at, ok := due[r.rangeID]
 		if !ok { // spread after a start
@@ -93,7 +93,7 @@ func (s *Store) nextToCompare(due map[keys.RangeID]time.Time, now time.Time) *re
 }
 
 // compareRange compares a range's replicas and quarantines those that differ.
-func (s *Store) compareRange(r *rep) error {
+func (s *Store) compareRange(r *localReplica) error {
 	_, bytes := r.info()
 	limit := 3*time.Duration(float64(bytes)/float64(s.cfg.CompareBytesPerSecond)*float64(time.Second)) + 6*digestWait
 	ctx, cancel := context.WithTimeout(s.ctx, limit)
@@ -148,7 +148,7 @@ func (v *survey) judge() (odd []kv.ReplicaDescriptor, noMajority bool) {
 }
 
 // survey asks every replica of a range for its digest at one log position.
-func (s *Store) survey(ctx context.Context, r *rep) (*survey, error) {
+func (s *Store) survey(ctx context.Context, r *localReplica) (*survey, error) {
 	term, leads := r.leads()
 	if !leads {
 		return nil, fmt.Errorf("%w: the lease of range %d is gone", replica.ErrRejected, r.rangeID)
@@ -213,9 +213,9 @@ func (s *Store) askDigest(ctx context.Context, node keys.NodeID, id raftcmd.ID, 
 }
 
 // settleSurvey acts on what a survey has found.
-func (s *Store) settleSurvey(ctx context.Context, r *rep, v *survey) error {
+func (s *Store) settleSurvey(ctx context.Context, r *localReplica, v *survey) error {
 	odd, noMajority := v.judge()
-	r.noMajority.Store(noMajority)
+	r.quarantine.noMajority.Store(noMajority)
 	if noMajority {
 		s.metrics.mismatches.Inc()
 		s.logger.Error("the replicas of a range differ and no majority of its voters agrees: nothing is removed. Find out which copy is right, and decommission the nodes of the others",
@@ -234,7 +234,7 @@ func (s *Store) settleSurvey(ctx context.Context, r *rep, v *survey) error {
 		return err
 	}
 	confirmed, noMajority := again.judge()
-	r.noMajority.Store(noMajority)
+	r.quarantine.noMajority.Store(noMajority)
 	var errs []error
 	for _, rd := range odd {
 		if !slices.ContainsFunc(confirmed, func(o kv.ReplicaDescriptor) bool { return o.Replica == rd.Replica }) {

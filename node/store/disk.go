@@ -58,7 +58,7 @@ func (s *Store) Problem() string {
 
 // admit refuses batches that need disk space while it is short: on this node, or on so many others that
 // a quorum of the range's voters would be left without any.
-func (r *rep) admit(ba *kv.BatchRequest) error {
+func (r *localReplica) admit(ba *kv.BatchRequest) error {
 	s := r.s
 	full := s.full.Load()
 	if !full && !s.othersFull.Load() {
@@ -82,7 +82,7 @@ func (r *rep) admit(ba *kv.BatchRequest) error {
 }
 
 // quorumFull returns a node whose disk is nearly full if that is so for too many of the range's voters.
-func (r *rep) quorumFull() (full keys.NodeID) {
+func (r *localReplica) quorumFull() (full keys.NodeID) {
 	d := r.desc()
 	if d == nil {
 		return 0

@@ -4,6 +4,37 @@
 // (package gc), publishes closed timestamps (package closedts), and moves replicas and leases as
 // package rebalance plans it.
 //
+// # One replica
+//
+// A localReplica owns all parts of one replica. It makes them (startFrom), ends them (close), and
+// keeps what the store's queues know of the range. The parts call downwards:
+//
+//	Store                             finds the replica of a batch
+//	 └─ localReplica                  one for each range; owns the three below
+//	     ├─ replica.Replica           latches, locks, evaluation; absent until there is data
+//	     │      │ Lease, Propose, LookupCommand, Preceding
+//	     │      ▼
+//	     ├─ group.Group               proposer, state machine, log; owns the raft instance,
+//	     │      │ Lease, raft's RPCs  and replaces it after a snapshot
+//	     │      ▼
+//	     └─ raftnet.RangeTransport    raft's messages, votes, the lease
+//
+// A write goes from Store.Send to Replica.Send to Group.Propose, which returns once the command is
+// applied.
+//
+// These calls go upwards. A plain read or write at the leaseholder needs only the first two.
+//
+//	From       To            What
+//	replica    localReplica  is there disk space for a write (admit)
+//	transport  group         the applied term and the log (raftnet.RangeConfig)
+//	transport  replica       a lease transfer: Served, HandOver, TakeOver (raftnet.RangeConfig)
+//	group      replica       leadership is lost; a GC threshold was applied (Group.Attach)
+//	group      localReplica  leadership is won; witnesses and quarantined replicas decline (onLead)
+//	group      localReplica  a split, merge, descriptor or digest request was applied (group.Events)
+//	group      localReplica  a follower needs a snapshot; the leader contradicts this replica
+//	replica    localReplica  what a follower may serve (closedState)
+//	replica    Store         requests that change the range itself (replica.Admin)
+//
 // # Which replicas exist
 //
 // The log engine's local records decide (SAFETY S16): one record per replica, and a

@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/atolldb/atoll/node/events"
@@ -21,12 +22,18 @@ func (s *Store) recordNode(format string, args ...any) {
 	s.record(events.Event{Kind: events.Node, What: fmt.Sprintf(format, args...)})
 }
 
+// leaseRecord is the newest lease of a replica that recordLease has written down.
+type leaseRecord struct {
+	term  atomic.Uint64
+	since atomic.Int64 // Unix nanoseconds
+}
+
 // recordLease writes down that this node leads the range, once in a term.
-func (r *rep) recordLease(term uint64) {
-	if r.recordedTerm.Swap(term) == term {
+func (r *localReplica) recordLease(term uint64) {
+	if r.lastLease.term.Swap(term) == term {
 		return
 	}
-	r.leaseSince.Store(time.Now().UnixNano())
+	r.lastLease.since.Store(time.Now().UnixNano())
 	c := r.trans.TakeCause()
 	r.s.record(events.Event{Kind: events.Lease, RangeID: r.rangeID, Other: c.Node, Cause: c.Why,
 		What: fmt.Sprintf("node %d has the lease, term %d", r.s.cfg.Node, term)})
@@ -61,7 +68,7 @@ func splitOff(left *kv.RangeDescriptor) raftnet.Cause {
 }
 
 // whyAway says why this node gives the range's lease away.
-func (s *Store) whyAway(r *rep) string {
+func (s *Store) whyAway(r *localReplica) string {
 	switch {
 	case r.witness:
 		return "its replica is a witness"

@@ -23,6 +23,7 @@ const (
 
 // finishing is what a range knows of the searches for abandoned transactions.
 type finishing struct {
+	last    time.Time // when one began
 	running atomic.Bool
 	clean   atomic.Int64             // after how many commands no intent or record was left, plus one
 	pause   atomic.Int64             // until the next search, after one that failed
@@ -30,16 +31,16 @@ type finishing struct {
 }
 
 // finishSoon starts a search for abandoned transactions in a range if it is due and one may run.
-func (s *Store) finishSoon(r *rep, now time.Time, commands int64) {
+func (s *Store) finishSoon(r *localReplica, now time.Time, commands int64) {
 	f := &r.finishing
-	if r.q.lastTxns.IsZero() {
-		r.q.lastTxns = now
+	if f.last.IsZero() {
+		f.last = now
 	}
-	if now.Sub(r.q.lastTxns) <= max(txnsEvery, time.Duration(f.pause.Load())) || f.clean.Load() == commands+1 ||
+	if now.Sub(f.last) <= max(txnsEvery, time.Duration(f.pause.Load())) || f.clean.Load() == commands+1 ||
 		s.finishers.Load() >= finishers || !f.running.CompareAndSwap(false, true) {
 		return
 	}
-	r.q.lastTxns = now
+	f.last = now
 	s.finishers.Add(1)
 	done := func() {
 		f.running.Store(false)
@@ -67,7 +68,7 @@ func (s *Store) finishSoon(r *rep, now time.Time, commands int64) {
 // finishTxns finishes the transactions whose coordinators died and left intents or records in a range
 // (S13). left says that some are there still, those of living transactions included. After a failure the
 // rest waits for the next search: whoever meets an intent there asks by himself.
-func (s *Store) finishTxns(ctx context.Context, r *rep) (left bool, err error) {
+func (s *Store) finishTxns(ctx context.Context, r *localReplica) (left bool, err error) {
 	d, rr := r.desc(), r.replica.Load()
 	for _, kind := range []struct {
 		span    keys.Span

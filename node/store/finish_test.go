@@ -70,7 +70,7 @@ func TestLostRangeDoesNotStopTheUpkeepOfOthers(t *testing.T) {
 			time.Sleep(time.Second)
 			busy := 0
 			for _, r := range n.store.all() {
-				if r.busy.Load() {
+				if r.work.busy.Load() {
 					busy++
 				}
 			}

@@ -21,16 +21,16 @@ func (s *Store) newCollector() *gc.Collector {
 func (s *Store) Collectable() hlc.Timestamp { return s.collector.Collectable() }
 
 // gcJobs returns the garbage collection that is due in a range.
-func (s *Store) gcJobs(r *rep, now time.Time, commands int64) []job {
+func (s *Store) gcJobs(r *localReplica, now time.Time, commands int64) []job {
 	var jobs []job
-	for _, j := range s.collector.Due(&r.q.gc, now, commands, s.cfg.Interval) {
-		jobs = append(jobs, job{j.Name, func(ctx context.Context, r *rep) error { return j.Run(ctx, s.gcRange(r)) }})
+	for _, j := range s.collector.Due(&r.gc, now, commands, s.cfg.Interval) {
+		jobs = append(jobs, job{j.Name, func(ctx context.Context, r *localReplica) error { return j.Run(ctx, s.gcRange(r)) }})
 	}
 	return jobs
 }
 
 // gcRange shows a range to the collector, with the bounds that it has now.
-func (s *Store) gcRange(r *rep) gc.Range {
+func (s *Store) gcRange(r *localReplica) gc.Range {
 	d := r.desc().Clone()
 	return gc.Range{ID: r.rangeID, Span: keys.Span{Key: dataStart(&d), EndKey: d.End},
 		Threshold: func() hlc.Timestamp { return r.replica.Load().GCThreshold() },

@@ -68,9 +68,9 @@ func TestAbandonedTransactionsAreFinished(t *testing.T) {
 		l = c.leaseholder(2)
 		intents, records = leftovers(t, l, 2)
 		require.Equal(t, fmt.Sprint(0, 0), fmt.Sprint(intents, records))
-		looked := l.store.get(2).q.lastTxns
+		looked := l.store.get(2).finishing.last
 		time.Sleep(3 * txnsEvery)
-		require.Equal(t, looked, l.store.get(2).q.lastTxns, "a range that is not written costs nothing")
+		require.Equal(t, looked, l.store.get(2).finishing.last, "a range that is not written costs nothing")
 		living.Close()
 		c.close()
 	})

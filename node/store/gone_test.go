@@ -87,14 +87,14 @@ func TestMemberThatItsNodeRemovedIsReplaced(t *testing.T) {
 			spare := c.join("spare", "a")
 			l := c.leaseholder(2)
 			r := l.store.get(2)
-			c.eventually(time.Minute, func() bool { return r.busy.CompareAndSwap(false, true) }) // nobody else changes replicas
+			c.eventually(time.Minute, func() bool { return r.work.busy.CompareAndSwap(false, true) }) // nobody else changes replicas
 			d, err := l.store.changeReplicas(t.Context(), r.replica.Load(), &kv.AdminChangeReplicasRequest{Kind: kv.AddNonVoter, Node: spare.id}, "the test asks for it")
 			require.NoError(t, err)
 			rd, ok := d.Replica(spare.id)
 			require.True(t, ok)
 			spare.removeReplica(2)
 			require.NoError(t, l.dir.SetState(t.Context(), l.sender, 1, cluster.Decommissioning))
-			r.busy.Store(false)
+			r.work.busy.Store(false)
 			replaced(c, spare, rd.Replica)
 			c.voters(time.Minute, 2, 3, spare.id)
 			c.close()

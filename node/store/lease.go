@@ -32,7 +32,7 @@ func (s *Store) takers(desc *kv.RangeDescriptor) (keep, drain, full []keys.NodeI
 
 // moveLease hands a range to a live voter on a node that keeps leases. A replica that is
 // quarantined, or a witness, serves nothing: it hands its range to a node that drains if there is no other.
-func (s *Store) moveLease(ctx context.Context, r *rep) error {
+func (s *Store) moveLease(ctx context.Context, r *localReplica) error {
 	keep, drain, full := s.takers(r.desc())
 	mustGo := r.inQuarantine.Load() || r.witness
 	if mustGo || s.draining.Load() || !s.full.Load() {
@@ -57,7 +57,7 @@ func (s *Store) moveLease(ctx context.Context, r *rep) error {
 
 // giveLease transfers a lease once no other change of the range is under way: one that waits for the
 // meta range may take long, and must hold up nobody who can't wait.
-func (s *Store) giveLease(ctx context.Context, r *rep, node keys.NodeID, why string) error {
+func (s *Store) giveLease(ctx context.Context, r *localReplica, node keys.NodeID, why string) error {
 	if err := r.admin.LockContext(ctx); err != nil {
 		return fmt.Errorf("store: range %d: another change is under way: %w", r.rangeID, err)
 	}

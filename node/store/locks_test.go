@@ -46,7 +46,7 @@ func (b *lockBed) lock(t *txn.Txn, k keys.Key, wait kv.WaitPolicy) (kv.GetRespon
 }
 
 // holder returns the leaseholder of a key's range.
-func (b *lockBed) holder(k keys.Key) (found *testNode, r *rep) {
+func (b *lockBed) holder(k keys.Key) (found *testNode, r *localReplica) {
 	b.eventually(30*time.Second, func() bool {
 		for _, n := range b.up() {
 			for _, r = range n.store.all() {

@@ -29,13 +29,13 @@ func TestRepeatedFailuresAreLogged(t *testing.T) {
 			defer log.Reset()
 			return strings.Count(log.String(), "again and again")
 		}
-		fail := func(r *rep, every time.Duration, times int) {
+		fail := func(r *localReplica, every time.Duration, times int) {
 			for range times {
 				s.noteResult(r, "repair", errors.New("no"))
 				time.Sleep(every)
 			}
 		}
-		r := &rep{rangeID: 7}
+		r := &localReplica{rangeID: 7}
 		fail(r, 2*time.Second, 30)
 		require.Zero(t, said(), "less than a minute")
 		fail(r, 2*time.Second, 60)
@@ -48,9 +48,9 @@ func TestRepeatedFailuresAreLogged(t *testing.T) {
 		fail(r, 2*time.Minute, 10)
 		require.Zero(t, said(), "rarely")
 
-		all := make([]*rep, 100)
+		all := make([]*localReplica, 100)
 		for i := range all {
-			all[i] = &rep{rangeID: keys.RangeID(i + 1)}
+			all[i] = &localReplica{rangeID: keys.RangeID(i + 1)}
 		}
 		for range 61 {
 			for _, r := range all {

@@ -44,7 +44,7 @@ func (s *Store) Merge(ctx context.Context, rr *replica.Replica, _ *kv.AdminMerge
 // both ranges' admin locks.
 type merge struct {
 	s           *Store
-	left, right *rep
+	left, right *localReplica
 	l, r        kv.RangeDescriptor // as they are before
 	freeze      raftcmd.FreezeTrigger
 }
@@ -75,8 +75,8 @@ func (s *Store) mergeRight(ctx context.Context, rr *replica.Replica, why string)
 		return nil, err
 	}
 	defer right.admin.Unlock()
-	right.merging.Store(true)
-	defer right.merging.Store(false)
+	right.merges.running.Store(true)
+	defer right.merges.running.Store(false)
 	m := &merge{s: s, left: left, right: right}
 	if err := m.prepare(ctx); err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (s *Store) mergeRight(ctx context.Context, rr *replica.Replica, why string)
 }
 
 // startingAt returns this node's replica of the range that begins at a key, if it has data.
-func (s *Store) startingAt(start keys.Key) *rep {
+func (s *Store) startingAt(start keys.Key) *localReplica {
 	for _, r := range s.all() {
 		if d := r.desc(); d != nil && d.Start.Equal(start) && !r.mergedAway.Load() {
 			return r
@@ -424,7 +424,7 @@ func (m *merge) propose(ctx context.Context) (*kv.RangeDescriptor, error) {
 }
 
 // unfreeze ends a freeze. REQUIRES: the merge of that attempt can't be applied any more.
-func (s *Store) unfreeze(ctx context.Context, r *rep, attempt raftcmd.ID) error {
+func (s *Store) unfreeze(ctx context.Context, r *localReplica, attempt raftcmd.ID) error {
 	term, ok := r.leads()
 	if !ok {
 		return fmt.Errorf("%w: the lease of range %d is gone", replica.ErrRejected, r.rangeID)
@@ -441,17 +441,17 @@ func (s *Store) unfreeze(ctx context.Context, r *rep, attempt raftcmd.ID) error 
 
 // frozenJobs is what the leaseholder of a frozen range does: find out what became of the merge, unless
 // it is this node that is about it.
-func (s *Store) frozenJobs(r *rep, now time.Time) []job {
-	if r.merging.Load() || now.Sub(r.q.lastFreeze) < frozenEvery {
+func (s *Store) frozenJobs(r *localReplica, now time.Time) []job {
+	if r.merges.running.Load() || now.Sub(r.merges.lastFreeze) < frozenEvery {
 		return nil
 	}
-	r.q.lastFreeze = now
+	r.merges.lastFreeze = now
 	return []job{{"find out what became of a merge", s.resolveFreeze}}
 }
 
 // resolveFreeze ends a freeze whose merge does not come: the node that was about it lost a lease or
 // died. First the left side's leaseholder makes sure that the merge can't be applied any more (S20).
-func (s *Store) resolveFreeze(ctx context.Context, r *rep) error {
+func (s *Store) resolveFreeze(ctx context.Context, r *localReplica) error {
 	ctx, cancel := context.WithTimeout(ctx, unfreezeWait)
 	defer cancel()
 	f := r.frozen.Load()
@@ -514,7 +514,7 @@ func (s *Store) AbandonMerge(ctx context.Context, rr *replica.Replica, req *kv.A
 }
 
 // pin makes a boundary that exists one that somebody asked for.
-func (s *Store) pin(ctx context.Context, r *rep) (*kv.RangeDescriptor, error) {
+func (s *Store) pin(ctx context.Context, r *localReplica) (*kv.RangeDescriptor, error) {
 	if err := s.settle(ctx, r); err != nil {
 		return nil, err
 	}

@@ -37,7 +37,7 @@ func (c *testCluster) whole(ranges int) {
 			}
 			for _, r := range all {
 				l := c.holder(r.Desc.RangeID)
-				if l == nil || r.Desc.Generation != l.desc().Generation || r.Applied != l.group.Load().AppliedIndex() || l.metaGen.Load() < r.Desc.Generation {
+				if l == nil || r.Desc.Generation != l.desc().Generation || r.Applied != l.group.Load().AppliedIndex() || l.meta.generation.Load() < r.Desc.Generation {
 					return false
 				}
 			}
@@ -59,7 +59,7 @@ func (c *testCluster) whole(ranges int) {
 }
 
 // holder returns the replica that has a range's lease, if there is one.
-func (c *testCluster) holder(id keys.RangeID) *rep {
+func (c *testCluster) holder(id keys.RangeID) *localReplica {
 	for _, n := range c.up() {
 		if r := n.store.get(id); r != nil {
 			if _, ok := r.leads(); ok {
@@ -78,7 +78,7 @@ func (c *testCluster) begin(left keys.RangeID) *merge {
 	m := &merge{s: l.store, left: lr, right: l.store.startingAt(lr.desc().End)}
 	require.NoError(c.t, m.prepare(c.t.Context()))
 	m.freeze = raftcmd.FreezeTrigger{Attempt: newID(), Left: m.l.RangeID, LeftStart: m.l.Start, LeftGeneration: m.l.Generation, Generation: m.r.Generation}
-	m.right.merging.Store(true)
+	m.right.merges.running.Store(true)
 	require.NoError(c.t, m.proposeFreeze(c.t.Context()))
 	require.NoError(c.t, m.awaitFrozen(c.t.Context()))
 	return m

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
@@ -39,7 +40,7 @@ const (
 // generation already.
 func (s *Store) writeMeta(ctx context.Context, desc *kv.RangeDescriptor) error {
 	r := s.get(desc.RangeID)
-	if r != nil && r.metaGen.Load() >= desc.Generation {
+	if r != nil && r.meta.generation.Load() >= desc.Generation {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, metaTimeout)
@@ -76,7 +77,7 @@ func (s *Store) writeMeta(ctx context.Context, desc *kv.RangeDescriptor) error {
 		return err
 	}
 	if r != nil {
-		r.metaGen.Store(desc.Generation)
+		r.meta.generation.Store(desc.Generation)
 	}
 	return nil
 }
@@ -201,3 +202,32 @@ func (s *Store) askMeta(node keys.NodeID) {
 }
 
 func serve(ctx context.Context, s *Store, payload []byte) []byte { return dist.Serve(ctx, s, payload) }
+
+// metaQueue keeps a range's descriptor and meta record in line with its raft configuration.
+type metaQueue struct {
+	generation atomic.Int64 // that the meta record is known to have
+	// followed found that this descriptor and the configuration of this index agree.
+	agreedDesc   *kv.RangeDescriptor
+	agreedConfig uint64
+}
+
+// followed reports whether the descriptor names what the raft configuration names. Both are
+// compared anew only when one of them is another than when they agreed last.
+func (r *localReplica) followed(d *kv.RangeDescriptor) bool {
+	st := r.group.Load().State()
+	if r.meta.agreedDesc == d && r.meta.agreedConfig == st.ConfigIndex {
+		return true
+	}
+	if !sameMembers(st.Config, d) {
+		return false
+	}
+	r.meta.agreedDesc, r.meta.agreedConfig = d, st.ConfigIndex
+	return true
+}
+
+// fixMeta makes descriptor and meta record follow the configuration (S19, S29).
+func (s *Store) fixMeta(ctx context.Context, r *localReplica) error {
+	r.admin.Lock()
+	defer r.admin.Unlock()
+	return s.settle(ctx, r)
+}

@@ -58,7 +58,7 @@ func newMetrics(reg prometheus.Registerer, s *Store) (*metrics, error) {
 	bytes("snapshot_sent_bytes_total", "Bytes of snapshots sent.", &s.out)
 	bytes("snapshot_received_bytes_total", "Bytes of snapshots received.", &s.in)
 	g("range_load_cores", "What the ranges cost this node for other nodes' clients, in cores: evaluation as measured, the rest by the rates of batches and commands.", s.cores)
-	count := func(f func(*rep) int32) func() float64 {
+	count := func(f func(*localReplica) int32) func() float64 {
 		return func() float64 {
 			n := int32(0)
 			for _, r := range s.all() {
@@ -70,15 +70,15 @@ func newMetrics(reg prometheus.Registerer, s *Store) (*metrics, error) {
 		}
 	}
 	g("quarantined_replicas", "Quarantined replicas of the ranges that this node leads; they are being replaced, or can't be.",
-		count(func(r *rep) int32 { return r.quarantinedCount.Load() }))
-	g("no_majority_ranges", "Ranges led by this node whose replicas differ without a majority that agrees.", count(func(r *rep) int32 {
-		if r.noMajority.Load() {
+		count(func(r *localReplica) int32 { return r.quarantine.count.Load() }))
+	g("no_majority_ranges", "Ranges led by this node whose replicas differ without a majority that agrees.", count(func(r *localReplica) int32 {
+		if r.quarantine.noMajority.Load() {
 			return 1
 		}
 		return 0
 	}))
-	g("at_risk_ranges", "Ranges led by this node whose newest writes one failure domain has alone, because a witness's log had to be cut.", count(func(r *rep) int32 {
-		if r.atRisk.Load() {
+	g("at_risk_ranges", "Ranges led by this node whose newest writes one failure domain has alone, because a witness's log had to be cut.", count(func(r *localReplica) int32 {
+		if r.truncation.atRisk.Load() {
 			return 1
 		}
 		return 0

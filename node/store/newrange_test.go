@@ -54,7 +54,7 @@ func TestRightSideWaitsForADurableSplit(t *testing.T) {
 		}
 		f.stateDisk.SetStall(storage.Stuck)
 		require.NoError(t, l.splitAt(t.Context(), tkey(5)))
-		var led *rep
+		var led *localReplica
 		c.eventually(time.Minute, func() bool {
 			if led = l.store.startingAt(tkey(5)); led == nil {
 				return false
@@ -161,7 +161,7 @@ func TestSplitAppliedWhileStarting(t *testing.T) {
 		n := c.nodes[0]
 		running := n.store.get(2)
 		st := running.group.Load().State()
-		r := &rep{s: n.store, rangeID: 2, id: running.id, trans: running.trans}
+		r := &localReplica{s: n.store, rangeID: 2, id: running.id, trans: running.trans}
 		r.initialize(r.newGroup(nil, false), &st)
 		split := raftcmd.SplitTrigger{Left: st.Desc.Clone(), Right: kv.RangeDescriptor{RangeID: 99, Start: tkey(900), End: tkey(901), Generation: 2}}
 		split.Left.End, split.Left.Generation = tkey(900), 2

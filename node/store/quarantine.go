@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/atolldb/atoll/node/keys"
@@ -24,22 +25,30 @@ import (
 // word, and how often it is mentioned then.
 const warnQuarantineAfter = time.Minute
 
+// quarantineQueue is what a range knows of its quarantined replicas.
+type quarantineQueue struct {
+	lastTry    time.Time    // to quarantine a follower, or to report this replica's own quarantine
+	warned     time.Time    // that a quarantined replica is not replaced; or there was none
+	count      atomic.Int32 // quarantined replicas, as last seen by the leaseholder
+	noMajority atomic.Bool  // the last comparison found no majority
+}
+
 // quarantineOf returns what a descriptor says of this replica.
-func (r *rep) quarantineOf(d *kv.RangeDescriptor) kv.Quarantine {
+func (r *localReplica) quarantineOf(d *kv.RangeDescriptor) kv.Quarantine {
 	if rd, ok := d.Replica(r.s.cfg.Node); ok && rd.Replica == r.id {
 		return rd.Quarantine
 	}
 	return kv.Trusted
 }
 
-func (r *rep) isClosed() bool {
+func (r *localReplica) isClosed() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.closed
 }
 
 // enterQuarantine ends all that this replica serves. It may be called again.
-func (r *rep) enterQuarantine(q kv.Quarantine) {
+func (r *localReplica) enterQuarantine(q kv.Quarantine) {
 	first := r.inQuarantine.CompareAndSwap(false, true)
 	if rr := r.replica.Load(); rr != nil {
 		rr.OnLeaseLost()
@@ -60,7 +69,7 @@ func (r *rep) enterQuarantine(q kv.Quarantine) {
 }
 
 // handOver gives the lease of a quarantined replica away at once, if it has it.
-func (s *Store) handOver(r *rep) {
+func (s *Store) handOver(r *localReplica) {
 	if g := r.group.Load(); g == nil {
 		return // it is being opened, and hands over when it leads
 	} else if _, ok := g.Leading(); !ok {
@@ -75,7 +84,7 @@ func (s *Store) handOver(r *rep) {
 }
 
 // sendSnapshot sends the replica's state to a follower, unless it is not to be trusted.
-func (r *rep) sendSnapshot(ctx context.Context, o group.Outgoing) (group.Installed, error) {
+func (r *localReplica) sendSnapshot(ctx context.Context, o group.Outgoing) (group.Installed, error) {
 	if r.inQuarantine.Load() {
 		return group.Installed{}, fmt.Errorf("store: replica %d of range %d is quarantined and sends no snapshots", r.id, r.rangeID)
 	}
@@ -98,14 +107,14 @@ func (s *Store) mute(rangeID keys.RangeID, id keys.ReplicaID) error {
 }
 
 // recordMute REQUIRES: structure is held, or the replica is not known to others yet.
-func (s *Store) recordMute(r *rep) error {
+func (s *Store) recordMute(r *localReplica) error {
 	rec := replicaRecord{rangeID: r.rangeID, replica: r.id, state: recordMute, witness: r.witness}
 	return s.log.UpdateLocal(func(u *storage.LocalUpdate) error { return setRecord(u, rec) })
 }
 
 // startForgotten starts a replica whose log lacks what its state has applied. It is muted first, durably,
 // and goes on from its state: it may still help others to catch up, until it is replaced (S18).
-func (r *rep) startForgotten(g *group.Group, cause error) error {
+func (r *localReplica) startForgotten(g *group.Group, cause error) error {
 	r.s.logger.Error("a replica has lost a part of its raft log and is quarantined: it serves nothing, does not vote and waits to be replaced. Check this node's disk, and whether its files were restored or removed",
 		"range", r.rangeID, "replica", r.id, "err", cause)
 	r.trans.Mute()
@@ -118,7 +127,7 @@ func (r *rep) startForgotten(g *group.Group, cause error) error {
 
 // contradicted is called when the range's leader has other entries than those that were applied here.
 // Which side is right can't be known here; this one keeps what it has, and takes no part any more.
-func (r *rep) contradicted(err error) {
+func (r *localReplica) contradicted(err error) {
 	r.trans.Mute()
 	if !r.inQuarantine.Load() {
 		r.s.logger.Error("this node and a range's leader disagree about committed writes. A node's store went back in time, or lost files: look at the logs of all nodes before one is replaced or emptied",
@@ -129,7 +138,7 @@ func (r *rep) contradicted(err error) {
 
 // reportQuarantine tells the range's leader that this replica is quarantined by its own finding, until
 // the descriptor says so.
-func (s *Store) reportQuarantine(ctx context.Context, r *rep) error {
+func (s *Store) reportQuarantine(ctx context.Context, r *localReplica) error {
 	d, leader := r.desc(), r.trans.Leader()
 	if d == nil || leader == 0 || leader == s.cfg.Node {
 		return nil
@@ -165,7 +174,7 @@ func (s *Store) onQuarantine(_ context.Context, from keys.NodeID, payload []byte
 const QuarantineMessage = "quarantined a replica; it is replaced as soon as a quorum of the others is reachable"
 
 // quarantine marks a replica of a range that this node leads. The mark is part of the descriptor.
-func (s *Store) quarantine(ctx context.Context, r *rep, id keys.ReplicaID, q kv.Quarantine) error {
+func (s *Store) quarantine(ctx context.Context, r *localReplica, id keys.ReplicaID, q kv.Quarantine) error {
 	r.admin.Lock()
 	defer r.admin.Unlock()
 	if err := s.followConfig(ctx, r); err != nil {
@@ -196,7 +205,7 @@ func (s *Store) quarantine(ctx context.Context, r *rep, id keys.ReplicaID, q kv.
 
 // quarantineLost deals with followers that lost entries they had acknowledged (S18): they must not
 // vote from the next moment on, and are replaced.
-func (s *Store) quarantineLost(ctx context.Context, r *rep) error {
+func (s *Store) quarantineLost(ctx context.Context, r *localReplica) error {
 	d := r.desc().Clone()
 	lost := r.group.Load().LostPeers()
 	var errs []error
@@ -218,7 +227,7 @@ func (s *Store) quarantineLost(ctx context.Context, r *rep) error {
 
 // watchQuarantine decides what a range's quarantined replicas need. It runs in the maintenance
 // goroutine of the leaseholder.
-func (s *Store) watchQuarantine(r *rep, d *kv.RangeDescriptor, now time.Time) []job {
+func (s *Store) watchQuarantine(r *localReplica, d *kv.RangeDescriptor, now time.Time) []job {
 	var bad []kv.ReplicaDescriptor
 	lost := len(r.group.Load().LostPeers()) > 0
 	for _, rd := range d.Replicas {
@@ -227,20 +236,20 @@ func (s *Store) watchQuarantine(r *rep, d *kv.RangeDescriptor, now time.Time) []
 			lost = lost || rd.Quarantine == kv.LostLog
 		}
 	}
-	r.quarantinedCount.Store(int32(len(bad)))
+	r.quarantine.count.Store(int32(len(bad)))
 	switch {
 	case len(bad) == 0:
-		r.q.warnedQuarantine = now
-	case now.Sub(r.q.warnedQuarantine) > warnQuarantineAfter:
-		r.q.warnedQuarantine = now
+		r.quarantine.warned = now
+	case now.Sub(r.quarantine.warned) > warnQuarantineAfter:
+		r.quarantine.warned = now
 		for _, rd := range bad {
 			s.logger.Warn("a quarantined replica has not been replaced yet. Its range needs a quorum of its other voters to be reachable, and its node or another one of its zone to be live: bring them back, or add a node in that zone",
 				"range", d.RangeID, "replica", rd.Replica, "peer", rd.Node, "reason", rd.Quarantine.String(), "peer_live", s.cfg.Support.Live(rd.Node))
 		}
 	}
-	if !lost || now.Sub(r.q.lastQuarantine) < repairEvery {
+	if !lost || now.Sub(r.quarantine.lastTry) < repairEvery {
 		return nil
 	}
-	r.q.lastQuarantine = now
+	r.quarantine.lastTry = now
 	return []job{{"quarantine", s.quarantineLost}}
 }

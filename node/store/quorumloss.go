@@ -43,7 +43,7 @@ func (s *Store) Replicas() ([]recovery.Replica, error) {
 	return out, nil
 }
 
-func (s *Store) describe(r *rep) (recovery.Replica, error) {
+func (s *Store) describe(r *localReplica) (recovery.Replica, error) {
 	v := recovery.Replica{Range: r.rangeID, Replica: r.id, Role: recovery.Removed, Mute: r.trans.Muted()}
 	g := r.group.Load()
 	if g == nil {
@@ -210,7 +210,7 @@ func (s *Store) checkSuperseded(o *recovery.Superseded) error {
 }
 
 // checkReplica compares a replica with what the plan saw of it, and makes sure that no quorum is there.
-func (s *Store) checkReplica(p *recovery.Plan, o *recovery.Range, r *rep, want recovery.Copy) error {
+func (s *Store) checkReplica(p *recovery.Plan, o *recovery.Range, r *localReplica, want recovery.Copy) error {
 	now, err := s.describe(r)
 	if err != nil {
 		return err
@@ -305,7 +305,7 @@ func (s *Store) RecoverRange(ctx context.Context, p *recovery.Plan, id keys.Rang
 }
 
 // recoverLocked returns the range's new replica; nil if it was recovered before and has left this node.
-func (s *Store) recoverLocked(p *recovery.Plan, o *recovery.Range, counters []Counter) (*rep, error) {
+func (s *Store) recoverLocked(p *recovery.Plan, o *recovery.Range, counters []Counter) (*localReplica, error) {
 	s.structure.Lock()
 	defer s.structure.Unlock()
 	r := s.get(o.ID)
@@ -443,7 +443,7 @@ func (s *Store) raiseCounters(rw storage.ReadWriter, d *kv.RangeDescriptor, coun
 }
 
 // begin records the new replica in the place of the old one, in one synced write, and starts it.
-func (s *Store) begin(p *recovery.Plan, o *recovery.Range, taken group.Position) (*rep, error) {
+func (s *Store) begin(p *recovery.Plan, o *recovery.Range, taken group.Position) (*localReplica, error) {
 	done := recovery.Recovered{Plan: p.ID, Range: o.ID, From: o.Source.Replica, Replica: o.NewReplica, Index: taken.Index, At: time.Now().UTC()}
 	b, err := json.Marshal(&done)
 	if err != nil {

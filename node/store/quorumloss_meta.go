@@ -19,7 +19,7 @@ func encodeCounter(v uint64) []byte { return binary.BigEndian.AppendUint64(nil, 
 // have been recovered from an older state (S29).
 func (s *Store) RefreshMeta() {
 	for _, r := range s.all() {
-		r.metaGen.Store(0)
+		r.meta.generation.Store(0)
 	}
 }
 
@@ -39,7 +39,7 @@ func (s *Store) SettleMeta(ctx context.Context, id keys.RangeID) error {
 	} else if !ok {
 		return fmt.Errorf("store: range %d has no leader: %s", id, recovery.PassingText)
 	}
-	r.metaGen.Store(0)
+	r.meta.generation.Store(0)
 	if err := s.settle(ctx, r); err != nil {
 		return err
 	}

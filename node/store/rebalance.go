@@ -72,13 +72,13 @@ func (s plannerView) LedRanges(busy bool) iter.Seq[rebalance.Range] {
 	return func(yield func(rebalance.Range) bool) {
 		for _, r := range s.all() {
 			d := r.desc()
-			if d == nil || r.busy.Load() && !busy || r.inQuarantine.Load() || r.frozen.Load() != nil {
+			if d == nil || r.work.busy.Load() && !busy || r.inQuarantine.Load() || r.frozen.Load() != nil {
 				continue
 			}
 			if _, ok := r.leads(); !ok {
 				continue
 			}
-			if !yield(rebalance.Range{Desc: d, Bytes: r.size.Load(), LeaseSince: time.Unix(0, r.leaseSince.Load()), Load: &r.load, Gone: r.isGone,
+			if !yield(rebalance.Range{Desc: d, Bytes: r.size.Load(), LeaseSince: time.Unix(0, r.lastLease.since.Load()), Load: &r.load, Gone: r.isGone,
 				CaughtUp: func(rd kv.ReplicaDescriptor) bool { return r.caughtUp(raftnet.ServerID(rd.Node, rd.Replica)) }}) {
 				return
 			}
@@ -124,7 +124,7 @@ func (s *Store) cores() float64 { return math.Float64frombits(s.cpu.Load()) }
 // is planned anew if it was made: a copy of the whole range would be one of too much. While the disk
 // is nearly full there is no split. Changes go on: they write a few records here, and the allocator
 // makes copies only on disks with space, which is what helps.
-func (s *Store) placementJobs(r *rep, d *kv.RangeDescriptor, planned map[keys.RangeID]rebalance.Change) []job {
+func (s *Store) placementJobs(r *localReplica, d *kv.RangeDescriptor, planned map[keys.RangeID]rebalance.Change) []job {
 	var jobs []job
 	if !s.full.Load() && s.spansPolicies(r, d) {
 		jobs = append(jobs, job{"split where another policy begins", s.splitByPolicy})
@@ -142,8 +142,8 @@ func (s *Store) placementJobs(r *rep, d *kv.RangeDescriptor, planned map[keys.Ra
 }
 
 // carryOut returns the work that a change is.
-func (s *Store) carryOut(c rebalance.Change) func(context.Context, *rep) error {
-	return func(ctx context.Context, r *rep) error {
+func (s *Store) carryOut(c rebalance.Change) func(context.Context, *localReplica) error {
+	return func(ctx context.Context, r *localReplica) error {
 		if now := r.desc(); now != nil && now.Generation == c.Generation { // else it was decided for another range
 			if err := s.carryOutKind(ctx, r, c); err != nil {
 				return err
@@ -154,7 +154,7 @@ func (s *Store) carryOut(c rebalance.Change) func(context.Context, *rep) error {
 	}
 }
 
-func (s *Store) carryOutKind(ctx context.Context, r *rep, c rebalance.Change) error {
+func (s *Store) carryOutKind(ctx context.Context, r *localReplica, c rebalance.Change) error {
 	if c.Kind == allocator.TransferLease {
 		return s.giveLease(ctx, r, keys.NodeID(c.Node), c.Reason)
 	}
@@ -166,7 +166,7 @@ func (s *Store) carryOutKind(ctx context.Context, r *rep, c rebalance.Change) er
 }
 
 // repair makes replica changes, each right after the one before: S19's window lies between two.
-func (s *Store) repair(ctx context.Context, r *rep, generation int64, why string, steps []rebalance.Step) error {
+func (s *Store) repair(ctx context.Context, r *localReplica, generation int64, why string, steps []rebalance.Step) error {
 	for _, st := range steps {
 		d, err := s.changeReplicas(ctx, r.replica.Load(), &kv.AdminChangeReplicasRequest{Generation: generation, Kind: st.Kind, Node: st.Node}, why)
 		if err != nil {

@@ -75,7 +75,7 @@ func TestBoundariesAreSearchedOnce(t *testing.T) {
 	require.NoError(t, err)
 	texts := []string{"{name: one, survive: zone}", "{name: other, survive: node}"}
 	m := compile(t, top, texts, bound{10, 20, "other"})
-	s, r := &Store{planner: rebalance.New(rebalance.Config{AwaitRules: true})}, &rep{}
+	s, r := &Store{planner: rebalance.New(rebalance.Config{AwaitRules: true})}, &localReplica{}
 	whole := &kv.RangeDescriptor{RangeID: 2, Start: tkey(0), End: tkey(100)}
 	right := &kv.RangeDescriptor{RangeID: 3, Start: tkey(10), End: tkey(20)}
 	require.False(t, s.spansPolicies(r, whole), "no rules are known")
@@ -84,7 +84,7 @@ func TestBoundariesAreSearchedOnce(t *testing.T) {
 	s.SetRules(m)
 	require.True(t, s.spansPolicies(r, whole))
 	require.True(t, s.spansPolicies(r, whole), "until it is split")
-	require.Nil(t, r.q.oneRuleMap)
+	require.Nil(t, r.splits.oneRuleMap)
 	order := func(p allocator.Priority) (names []string) {
 		planned := map[keys.RangeID]rebalance.Change{0: {Change: allocator.Change{Kind: allocator.Remove, Priority: p}}}
 		for _, j := range s.placementJobs(r, whole, planned) {
@@ -101,8 +101,8 @@ func TestBoundariesAreSearchedOnce(t *testing.T) {
 	require.Equal(t, []string{"remove"}, order(allocator.FullDisk), "what makes space goes on")
 	s.full.Store(false)
 	require.False(t, s.spansPolicies(r, right))
-	require.Same(t, m, r.q.oneRuleMap)
-	require.Same(t, right, r.q.oneRuleDesc)
+	require.Same(t, m, r.splits.oneRuleMap)
+	require.Same(t, right, r.splits.oneRuleDesc)
 
 	// What is remembered answers: the descriptor is not looked into again.
 	end := right.End

@@ -100,7 +100,7 @@ func (s *Store) adoptRight(left, right *kv.RangeDescriptor, state *replica.Split
 }
 
 // adoptLocked starts the replica of a right side, unless it runs already. REQUIRES: the split is durable; structure is held.
-func (s *Store) adoptLocked(left keys.RangeID, right *kv.RangeDescriptor, state *replica.SplitState) (*rep, error) {
+func (s *Store) adoptLocked(left keys.RangeID, right *kv.RangeDescriptor, state *replica.SplitState) (*localReplica, error) {
 	if _, ok := s.splitPending(right.RangeID); !ok {
 		return nil, nil // the range's leader has asked for it first
 	}
@@ -135,7 +135,7 @@ func (s *Store) adoptLocked(left keys.RangeID, right *kv.RangeDescriptor, state 
 }
 
 // resume lets a replica without data go on from what a split has written for it.
-func (s *Store) resume(r *rep, left keys.RangeID, state *replica.SplitState) error {
+func (s *Store) resume(r *localReplica, left keys.RangeID, state *replica.SplitState) error {
 	r.mu.Lock()
 	r.inherited = state
 	r.mu.Unlock()
@@ -216,7 +216,7 @@ func (s *Store) recoverSplits(left keys.RangeID, have map[keys.RangeID]keys.Repl
 
 // startRecovered starts a replica whose log was applied while it did not run, and the replicas of what that has split off:
 // for a recovery, they have lost their quorums as well. REQUIRES: structure is held.
-func (s *Store) startRecovered(rec replicaRecord) (*rep, error) {
+func (s *Store) startRecovered(rec replicaRecord) (*localReplica, error) {
 	rights, err := group.PendingSplits(s.state, rec.rangeID)
 	if err == nil && len(rights) > 0 {
 		err = s.state.Flush()

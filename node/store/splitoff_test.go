@@ -46,7 +46,7 @@ func TestKeysOfASplitAreNotFree(t *testing.T) {
 		f.stateDisk.SetStall(storage.Stuck)
 		require.NoError(t, l.splitAt(t.Context(), tkey(5)))
 		require.NoError(t, l.splitAt(t.Context(), tkey(8)))
-		var last *rep
+		var last *localReplica
 		c.eventually(time.Minute, func() bool { last = l.store.startingAt(tkey(8)); return last != nil })
 		c.eventually(time.Minute, func() bool { return f.store.get(2).desc().End.Equal(tkey(5)) })
 		require.Nil(t, f.store.startingAt(tkey(5)))
@@ -68,7 +68,7 @@ func (c *testCluster) behind(l, f *testNode, before func(rt *kv.RangeDescriptor,
 	t := c.t
 	c.net.Isolate(f.id)
 	c.eventually(time.Minute, func() bool { return l.splitAt(t.Context(), tkey(5)) == nil })
-	var rt *rep
+	var rt *localReplica
 	c.eventually(time.Minute, func() bool { rt = l.store.startingAt(tkey(5)); return rt != nil })
 	rd, ok := rt.desc().Replica(f.id)
 	require.True(t, ok)
@@ -194,7 +194,7 @@ func TestLaterReplicaLeavesWhatASplitWrites(t *testing.T) {
 func TestSnapshotWhileAnEmptyReplicaIsRemoved(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var removing atomic.Pointer[rep]
+		var removing atomic.Pointer[localReplica]
 		c := newCluster(t, func(cfg *Config) {
 			waitLong(cfg)
 			cfg.Pause = func() {
@@ -335,7 +335,7 @@ func TestRestartKeepsTheRecordOfARightSide(t *testing.T) {
 		c := newCluster(t, waitLong, "a", "b", "c")
 		l, f := c.follower(2)
 		require.NoError(t, l.splitAt(t.Context(), tkey(5)))
-		var r *rep
+		var r *localReplica
 		c.eventually(time.Minute, func() bool { r = f.store.startingAt(tkey(5)); return r != nil })
 		require.NoError(t, f.store.mute(r.rangeID, r.id))
 		f.kill()

@@ -7,12 +7,23 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/policies"
 )
 
-// When a range is split without a request: by size, by load, and where another policy begins.
+// splitQueue splits a range without a request: by size, by load, and where another policy begins.
+type splitQueue struct {
+	lastSize     time.Time // the size was looked at,
+	sizeCommands int64     // after so many commands
+	lastLoad     time.Time // a split by load was tried
+	// spansPolicies found no boundary of this map in this range.
+	oneRuleMap  *policies.Map
+	oneRuleDesc *kv.RangeDescriptor
+
+	hotSpotWarned time.Time // the range's running job owns it
+}
 
 // splitBySize splits a range that has grown too large in its middle.
-func (s *Store) splitBySize(ctx context.Context, r *rep) error {
+func (s *Store) splitBySize(ctx context.Context, r *localReplica) error {
 	_, bytes := r.info()
 	if bytes < s.cfg.MaxRangeBytes {
 		return nil
@@ -31,7 +42,7 @@ func (s *Store) splitBySize(ctx context.Context, r *rep) error {
 
 // splitByLoad splits a range that is busier than one should be, where that divides the load. A range
 // whose load can't be divided is named, once in a while: only who uses it can help.
-func (s *Store) splitByLoad(ctx context.Context, r *rep) error {
+func (s *Store) splitByLoad(ctx context.Context, r *localReplica) error {
 	rate := r.load.ForeignPerSecond()
 	at, hot := r.load.SplitKey()
 	d := r.desc()
@@ -54,12 +65,12 @@ func (s *Store) splitByLoad(ctx context.Context, r *rep) error {
 const hotSpotEvery = 10 * time.Minute
 
 // hotSpot records a load that no split can divide. It runs in the goroutine that works on the range.
-func (s *Store) hotSpot(r *rep, key keys.Key, rate float64) {
+func (s *Store) hotSpot(r *localReplica, key keys.Key, rate float64) {
 	now := time.Now()
-	if now.Sub(r.hotSpotWarned) < hotSpotEvery {
+	if now.Sub(r.splits.hotSpotWarned) < hotSpotEvery {
 		return
 	}
-	r.hotSpotWarned = now
+	r.splits.hotSpotWarned = now
 	s.metrics.hotSpots.Inc()
 	s.recordHotSpot(r.rangeID, fmt.Sprintf("a hot spot near %s: %.0f batches a second from other nodes", key.Pretty(), rate),
 		"its load is for one key, or moves on along the keys, so that no split divides it")
@@ -68,20 +79,20 @@ func (s *Store) hotSpot(r *rep, key keys.Key, rate float64) {
 
 // spansPolicies reports whether another rule begins inside a range. It searches only where the map or
 // the range is another than when there was no boundary last.
-func (s *Store) spansPolicies(r *rep, d *kv.RangeDescriptor) bool {
+func (s *Store) spansPolicies(r *localReplica, d *kv.RangeDescriptor) bool {
 	m := s.planner.Rules().Policies()
-	if m == nil || d.RangeID == keys.MetaRangeID || r.q.oneRuleMap == m && r.q.oneRuleDesc == d {
+	if m == nil || d.RangeID == keys.MetaRangeID || r.splits.oneRuleMap == m && r.splits.oneRuleDesc == d {
 		return false
 	}
 	if len(m.Boundaries(d.Start, d.End)) > 0 {
 		return true
 	}
-	r.q.oneRuleMap, r.q.oneRuleDesc = m, d
+	r.splits.oneRuleMap, r.splits.oneRuleDesc = m, d
 	return false
 }
 
 // splitByPolicy splits a range where the rule ends that holds at its first key.
-func (s *Store) splitByPolicy(ctx context.Context, r *rep) error {
+func (s *Store) splitByPolicy(ctx context.Context, r *localReplica) error {
 	m, d := s.planner.Rules().Policies(), r.desc()
 	if m == nil {
 		return nil

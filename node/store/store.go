@@ -46,9 +46,9 @@ type Store struct {
 
 	mu       sync.RWMutex
 	closed   bool
-	replicas map[keys.RangeID]*rep
-	pending  map[keys.RangeID]pendingSplit // by right side
-	sorted   atomic.Pointer[[]*rep]        // replicas by range; nil after a change to them
+	replicas map[keys.RangeID]*localReplica
+	pending  map[keys.RangeID]pendingSplit   // by right side
+	sorted   atomic.Pointer[[]*localReplica] // replicas by range; nil after a change to them
 
 	structure storage.Lock // serialises what makes and removes replicas
 
@@ -98,7 +98,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, state: cfg.Engines.State, log: cfg.Engines.Log, logger: cfg.Logger.With("node", cfg.Node),
-		replicas: map[keys.RangeID]*rep{}, pending: map[keys.RangeID]pendingSplit{}, structure: storage.NewLock(), reading: storage.NewLock()}
+		replicas: map[keys.RangeID]*localReplica{}, pending: map[keys.RangeID]pendingSplit{}, structure: storage.NewLock(), reading: storage.NewLock()}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.planner = s.newPlanner()
 	var err error
@@ -274,7 +274,7 @@ func (s *Store) Close() {
 	s.cancel()
 	s.mu.Lock()
 	s.closed = true
-	all := make([]*rep, 0, len(s.replicas))
+	all := make([]*localReplica, 0, len(s.replicas))
 	for _, r := range s.replicas {
 		all = append(all, r)
 	}
@@ -306,24 +306,24 @@ func (s *Store) spawn(fn func()) bool {
 	return true
 }
 
-func (s *Store) get(id keys.RangeID) *rep {
+func (s *Store) get(id keys.RangeID) *localReplica {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.replicas[id]
 }
 
 // all returns the replicas, by range. The list is shared: nobody changes it.
-func (s *Store) all() []*rep {
+func (s *Store) all() []*localReplica {
 	if l := s.sorted.Load(); l != nil {
 		return *l
 	}
 	s.mu.RLock()
 	defer s.mu.RUnlock() // a change to replicas waits, and then drops the list kept here
-	out := make([]*rep, 0, len(s.replicas))
+	out := make([]*localReplica, 0, len(s.replicas))
 	for _, r := range s.replicas {
 		out = append(out, r)
 	}
-	slices.SortFunc(out, func(a, b *rep) int { return cmp.Compare(a.rangeID, b.rangeID) })
+	slices.SortFunc(out, func(a, b *localReplica) int { return cmp.Compare(a.rangeID, b.rangeID) })
 	s.sorted.Store(&out)
 	return out
 }

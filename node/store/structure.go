@@ -205,7 +205,7 @@ func (s *Store) isMember(d *kv.RangeDescriptor, id keys.ReplicaID) bool {
 }
 
 // removeLocked removes a replica from this node. REQUIRES: structure is held.
-func (s *Store) removeLocked(r *rep) error {
+func (s *Store) removeLocked(r *localReplica) error {
 	rec := replicaRecord{rangeID: r.rangeID, replica: r.id, state: recordRemoving, witness: r.witness}
 	err := s.log.UpdateLocal(func(u *storage.LocalUpdate) error {
 		return errors.Join(setRecord(u, rec), setTombstone(u, r.rangeID, r.id+1))
@@ -220,7 +220,7 @@ func (s *Store) removeLocked(r *rep) error {
 
 // finishRemoval clears what a replica left. Until then it stays known, so that no other
 // replica takes its keys.
-func (s *Store) finishRemoval(rec replicaRecord, r *rep) error {
+func (s *Store) finishRemoval(rec replicaRecord, r *localReplica) error {
 	st, err := group.LoadState(s.state, rec.rangeID)
 	if err != nil {
 		return err
@@ -249,7 +249,7 @@ func (s *Store) finishRemoval(rec replicaRecord, r *rep) error {
 }
 
 // forget takes a replica of which nothing is left out of the list.
-func (s *Store) forget(r *rep) {
+func (s *Store) forget(r *localReplica) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.replicas[r.rangeID] == r {

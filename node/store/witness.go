@@ -60,7 +60,7 @@ type copiesOf struct {
 // copies returns where the data of a range that this node leads is, not counting the replica
 // without (0: all count), nor those that are quarantined. For a range without witnesses it says
 // nothing but that.
-func (s *Store) copies(r *rep, without keys.ReplicaID) (copiesOf, error) {
+func (s *Store) copies(r *localReplica, without keys.ReplicaID) (copiesOf, error) {
 	if _, leads := r.leads(); !leads {
 		return copiesOf{}, fmt.Errorf("%w: the lease of range %d is gone", replica.ErrRejected, r.rangeID)
 	}
@@ -74,7 +74,7 @@ func (s *Store) copies(r *rep, without keys.ReplicaID) (copiesOf, error) {
 
 // copiesLed is copies on a leader that may not have the lease, nor know the rules: it takes zones for
 // failure domains then.
-func (s *Store) copiesLed(r *rep, without keys.ReplicaID) (c copiesOf, err error) {
+func (s *Store) copiesLed(r *localReplica, without keys.ReplicaID) (c copiesOf, err error) {
 	m, ok, err := r.group.Load().Members()
 	c.Members = m
 	rules, d := s.planner.Rules(), r.desc()
@@ -137,7 +137,7 @@ func second(of map[string]uint64) uint64 {
 
 // awaitCopies waits until a change of voters can't strand what the witnesses of a range have
 // dropped. joins: the replica gets its vote; else it loses it. REQUIRES: S22.
-func (s *Store) awaitCopies(ctx context.Context, r *rep, rd kv.ReplicaDescriptor, joins bool) error {
+func (s *Store) awaitCopies(ctx context.Context, r *localReplica, rd kv.ReplicaDescriptor, joins bool) error {
 	without := rd.Replica
 	if joins {
 		without = 0
@@ -177,7 +177,7 @@ func (s *Store) awaitCopies(ctx context.Context, r *rep, rd kv.ReplicaDescriptor
 
 // staysSolid refuses a change of votes after which witnesses alone were a quorum: then nobody with data
 // need have what is acknowledged.
-func (c *copiesOf) staysSolid(r *rep, rd kv.ReplicaDescriptor, joins bool) error {
+func (c *copiesOf) staysSolid(r *localReplica, rd kv.ReplicaDescriptor, joins bool) error {
 	data, witnesses := len(c.Data), c.Witnesses-c.NewWitnesses
 	hollow := func() bool { return data == 0 || witnesses >= (data+witnesses)/2+1 }
 	before := hollow()
@@ -197,7 +197,7 @@ func (c *copiesOf) staysSolid(r *rep, rd kv.ReplicaDescriptor, joins bool) error
 // mayStartLate refuses a witness a snapshot that takes the place of entries which a fellow witness
 // may be needed for: of two witnesses the one without them could be elected. A single witness lacks
 // them only because a quorum without it has them, which is data voters alone.
-func (r *rep) mayStartLate(o group.Outgoing) error {
+func (r *localReplica) mayStartLate(o group.Outgoing) error {
 	if !o.Witness {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (r *rep) mayStartLate(o group.Outgoing) error {
 // leadNoMore hands the leadership of a term away: a witness was elected because its log was ahead of
 // the data replicas' that are left, and by now it has brought them up to date. It tries until somebody
 // else leads: a data replica may be the next to come back.
-func (s *Store) leadNoMore(r *rep, term uint64) {
+func (s *Store) leadNoMore(r *localReplica, term uint64) {
 	wait, since := 2*time.Millisecond, time.Now()
 	noteResult := since.Add(5 * time.Second)
 	for {
@@ -281,12 +281,12 @@ func (s *Store) onTail(_ context.Context, _ keys.NodeID, payload []byte) ([]byte
 	if err != nil {
 		return nil, err
 	}
-	r.tails.Store(rep, tail{dropped: dropped, at: time.Now()})
+	r.truncation.tails.Store(rep, tail{dropped: dropped, at: time.Now()})
 	return encodeCopies(c.all, c.two), nil
 }
 
 // truncateWitness drops the front of a witness's log, as far as its leader says that it is not needed.
-func (s *Store) truncateWitness(ctx context.Context, r *rep) error {
+func (s *Store) truncateWitness(ctx context.Context, r *localReplica) error {
 	g := r.group.Load()
 	st, err := g.LogStatus()
 	leader := r.trans.Leader()
@@ -312,12 +312,12 @@ func (s *Store) truncateWitness(ctx context.Context, r *rep) error {
 	}
 	if forced := s.overTheLimit(&st); forced > upTo {
 		upTo = forced
-		r.cutShort.Store(true)
+		r.truncation.cutShort.Store(true)
 		s.metrics.forcedTails.Inc()
 		s.logger.Error("a witness's log has reached its limit: entries go that data replicas in one failure domain only have. The loss of that domain would lose acknowledged writes. Bring the data replicas back that are away, or give this node more disk",
 			"range", r.rangeID, "replica", r.id, "bytes", st.Bytes, "limit", s.tailLimit(), "index", forced, "held", two)
 	} else if st.First-1 <= two {
-		r.cutShort.Store(false)
+		r.truncation.cutShort.Store(false)
 	}
 	if _, err := g.TruncateWitness(upTo); err != nil {
 		return err
@@ -327,8 +327,8 @@ func (s *Store) truncateWitness(ctx context.Context, r *rep) error {
 }
 
 // saysDropped is what a witness tells its leader about its log: nothing, unless it had to cut it short.
-func (r *rep) saysDropped(st *group.LogStatus) uint64 {
-	if !r.cutShort.Load() {
+func (r *localReplica) saysDropped(st *group.LogStatus) uint64 {
+	if !r.truncation.cutShort.Load() {
 		return 0
 	}
 	return st.First - 1
@@ -359,10 +359,10 @@ func (s *Store) findRisks() []rebalance.Finding {
 	var found []rebalance.Finding
 	for _, r := range s.all() {
 		reason := s.riskOf(r)
-		if reason != "" && !r.atRisk.Load() {
+		if reason != "" && !r.truncation.atRisk.Load() {
 			s.logger.Error("a range is at risk", "range", r.rangeID, "reason", reason)
 		}
-		r.atRisk.Store(reason != "")
+		r.truncation.atRisk.Store(reason != "")
 		if reason != "" && len(found) < rebalance.MaxFindings {
 			found = append(found, rebalance.Finding{Range: r.rangeID, Stuck: true, Reason: reason})
 		}
@@ -371,11 +371,11 @@ func (s *Store) findRisks() []rebalance.Finding {
 }
 
 // riskOf says what is at risk about a range; empty if nothing is.
-func (s *Store) riskOf(r *rep) string {
+func (s *Store) riskOf(r *localReplica) string {
 	var worst uint64
-	r.tails.Range(func(id, v any) bool {
+	r.truncation.tails.Range(func(id, v any) bool {
 		if t := v.(tail); time.Since(t.at) > tailLife {
-			r.tails.Delete(id)
+			r.truncation.tails.Delete(id)
 		} else {
 			worst = max(worst, t.dropped)
 		}

@@ -5,7 +5,6 @@ import (
 	"math"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -20,17 +19,18 @@ import (
 	"github.com/atolldb/atoll/node/store/closedts"
 	"github.com/atolldb/atoll/node/store/gc"
 	"github.com/atolldb/atoll/node/store/rebalance"
-	"github.com/atolldb/atoll/policies"
 )
 
-// rep is one replica: its transport, raft group, and request path.
-type rep struct {
+// localReplica is this node's replica of one range. It owns the replica's parts: it makes them in startFrom
+// and ends them in close. The package comment has a drawing.
+type localReplica struct {
 	s       *Store
 	rangeID keys.RangeID
 	id      keys.ReplicaID
 	witness bool // it keeps the log's tail and has none of the data (S22)
+
 	trans   *raftnet.RangeTransport
-	group   atomic.Pointer[group.Group]
+	group   atomic.Pointer[group.Group]     // nil until it has started; never nil once the store lists the replica
 	replica atomic.Pointer[replica.Replica] // nil before the first snapshot
 
 	mu        sync.Mutex // of creation of replica, and of closing
@@ -39,77 +39,33 @@ type rep struct {
 
 	admin storage.Lock // one structure change at a time
 
-	// What the queues remember, in the maintenance goroutine only.
-	q struct {
-		ledTerm      uint64
-		lastSize     time.Time
-		lastLoad     time.Time // a split by load was tried
-		sizeCommands int64
-		gc           gc.Schedule
-		lastTxns     time.Time
-		leaderless   time.Time // since then it has had no leader
-		lastMember   time.Time // it asked whether it still belongs
-		lastEnsure   time.Time
-		lastTruncate time.Time
-		agreedDesc   *kv.RangeDescriptor // followed found this one and
-		agreedConfig uint64              // the configuration of this index alike
-		oneRuleMap   *policies.Map       // spansPolicies found no boundary of this map
-		oneRuleDesc  *kv.RangeDescriptor // in this range
-
-		coldSince      time.Time // the range has been quiet, and of one generation, since then
-		coldGeneration int64
-		lastMerge      time.Time // a merge with the next range was thought about
-		lastFreeze     time.Time // a freeze that is left over was looked at
-
-		lastQuarantine   time.Time
-		warnedQuarantine time.Time // that a quarantined replica is not replaced; or there was none
-	}
-	recordedTerm atomic.Uint64 // whose lease recordLease has written down
-	leaseSince   atomic.Int64  // when that was, Unix nanoseconds
-
-	// frozen is set while the range waits to be merged into its left neighbour (S20); merging while
-	// this node is about it; mergedAway once that was applied, until the replica is removed.
+	// frozen is set while the range waits to be merged into its left neighbour (S20). mergedAway is set
+	// once that was applied, until the replica is removed.
 	frozen     atomic.Pointer[raftcmd.FreezeTrigger]
-	merging    atomic.Bool
 	mergedAway atomic.Bool
-
-	busy      atomic.Bool // a queue works on it
-	finishing finishing
-	streaks   map[string]failureStreak // by the kind of work; the range's running job owns it
 	// inQuarantine: this replica serves nothing, and gives a lease away.
-	inQuarantine     atomic.Bool
-	quarantinedCount atomic.Int32 // quarantined replicas of the range, as last seen by its leaseholder
-	noMajority       atomic.Bool  // the last comparison found no majority
-	tails            sync.Map     // keys.ReplicaID: tail, what the range's witnesses said of their logs
-	cutShort         atomic.Bool  // this witness had to drop too much of its log, and says so until it is repaired
-	atRisk           atomic.Bool  // a witness had to drop what only one failure domain has (S22)
-	size             atomic.Int64 // as last measured
-	load             rebalance.Load
-	hotSpotWarned    time.Time        // when a hot spot was mentioned; the range's running job owns it
-	leaseAsked       time.Time        // when the next range's lease was asked for; as hotSpotWarned
-	wantedAt         atomic.Int64     // when the boundary at its start was still needed, Unix nanoseconds
-	metaGen          atomic.Int64     // generation that the meta record is known to have
-	follows          closedts.Tracker // what it may serve without the lease (S24)
-	gone             sync.Map         // keys.ReplicaID: members that their node has removed for good (S18)
-	// mergeFailed says until when no merge with the next range is tried, after one that failed; as hotSpotWarned.
-	mergeFailed struct {
-		until time.Time
-		pause time.Duration
-	}
+	inQuarantine atomic.Bool
+
+	size      atomic.Int64 // as last measured
+	load      rebalance.Load
+	follows   closedts.Tracker // what it may serve without the lease (S24)
+	lastLease leaseRecord
+
+	// Each queue keeps its state in a struct that is declared next to it. Fields without their own
+	// synchronization belong to the maintenance goroutine, unless their comment names another owner.
+	work       workState
+	members    memberQueue
+	meta       metaQueue
+	truncation truncationQueue
+	splits     splitQueue
+	merges     mergeQueue
+	quarantine quarantineQueue
+	gc         gc.Schedule
+	finishing  finishing
 }
-
-// noteGone remembers that a member's node has removed it for good. It can't come back under its ID.
-func (r *rep) noteGone(id keys.ReplicaID) { r.gone.Store(id, true) }
-
-func (r *rep) isGone(id keys.ReplicaID) bool {
-	_, gone := r.gone.Load(id)
-	return gone
-}
-
-var _ group.Events = (*rep)(nil)
 
 // start opens a recorded replica.
-func (s *Store) start(rec replicaRecord) (*rep, error) {
+func (s *Store) start(rec replicaRecord) (*localReplica, error) {
 	return s.startWith(rec, nil)
 }
 
@@ -121,7 +77,7 @@ func (s *Store) startEmpty(rec replicaRecord) error {
 }
 
 // startWith opens a recorded replica; inherited is what a split left in memory.
-func (s *Store) startWith(rec replicaRecord, inherited *replica.SplitState) (*rep, error) {
+func (s *Store) startWith(rec replicaRecord, inherited *replica.SplitState) (*localReplica, error) {
 	st, err := group.LoadState(s.state, rec.rangeID)
 	if err != nil {
 		return nil, err
@@ -129,8 +85,8 @@ func (s *Store) startWith(rec replicaRecord, inherited *replica.SplitState) (*re
 	return s.startFrom(rec, &st, inherited)
 }
 
-func (s *Store) startFrom(rec replicaRecord, st *group.State, inherited *replica.SplitState) (*rep, error) {
-	r := &rep{s: s, rangeID: rec.rangeID, id: rec.replica, witness: rec.witness, inherited: inherited, admin: storage.NewLock()}
+func (s *Store) startFrom(rec replicaRecord, st *group.State, inherited *replica.SplitState) (*localReplica, error) {
+	r := &localReplica{s: s, rangeID: rec.rangeID, id: rec.replica, witness: rec.witness, inherited: inherited, admin: storage.NewLock()}
 	log, err := s.log.RaftLog(rec.rangeID, rec.replica)
 	if err != nil {
 		return nil, err
@@ -178,7 +134,7 @@ func (s *Store) startFrom(rec replicaRecord, st *group.State, inherited *replica
 }
 
 // transportConfig lets the transport ask the parts that are made after it, once they exist.
-func (r *rep) transportConfig() raftnet.RangeConfig {
+func (r *localReplica) transportConfig() raftnet.RangeConfig {
 	return raftnet.RangeConfig{
 		Range: r.rangeID, Replica: r.id, Witness: r.witness,
 		AppliedTerm: func() uint64 {
@@ -215,7 +171,7 @@ func (r *rep) transportConfig() raftnet.RangeConfig {
 }
 
 // newGroup makes the replica's raft group. empty: the replica begins without data.
-func (r *rep) newGroup(log *storage.RaftLog, empty bool) *group.Group {
+func (r *localReplica) newGroup(log *storage.RaftLog, empty bool) *group.Group {
 	c := &r.s.cfg
 	return group.New(group.Config{
 		RangeID: r.rangeID, Replica: r.id, Node: c.Node, Witness: r.witness, Empty: empty, State: r.s.state, Log: log,
@@ -228,7 +184,7 @@ func (r *rep) newGroup(log *storage.RaftLog, empty bool) *group.Group {
 var errClosed = errors.New("store: the store is closed")
 
 // initialize makes the request path, once the replica holds data.
-func (r *rep) initialize(g *group.Group, st *group.State) {
+func (r *localReplica) initialize(g *group.Group, st *group.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed || r.replica.Load() != nil {
@@ -252,7 +208,7 @@ func (r *rep) initialize(g *group.Group, st *group.State) {
 	r.replica.Store(rr)
 }
 
-func (r *rep) close() {
+func (r *localReplica) close() {
 	r.mu.Lock()
 	if r.closed {
 		r.mu.Unlock()
@@ -273,7 +229,7 @@ func (r *rep) close() {
 }
 
 // desc returns the applied descriptor; nil before the first snapshot.
-func (r *rep) desc() *kv.RangeDescriptor {
+func (r *localReplica) desc() *kv.RangeDescriptor {
 	if rr := r.replica.Load(); rr != nil {
 		return rr.Desc()
 	}
@@ -281,14 +237,14 @@ func (r *rep) desc() *kv.RangeDescriptor {
 }
 
 // lease returns what this replica knows of the range's lease; nothing while it starts.
-func (r *rep) lease() replica.LeaseStatus {
+func (r *localReplica) lease() replica.LeaseStatus {
 	if g := r.group.Load(); g != nil {
 		return g.Lease()
 	}
 	return replica.LeaseStatus{}
 }
 
-func (r *rep) onLead(term uint64) {
+func (r *localReplica) onLead(term uint64) {
 	rr := r.replica.Load()
 	g := r.group.Load()
 	if rr == nil || g == nil {
@@ -311,7 +267,7 @@ func (r *rep) onLead(term uint64) {
 }
 
 // leads reports whether this node holds the lease, and its term.
-func (r *rep) leads() (uint64, bool) {
+func (r *localReplica) leads() (uint64, bool) {
 	l := r.lease()
 	return l.Term, l.Valid
 }
@@ -319,7 +275,7 @@ func (r *rep) leads() (uint64, bool) {
 // hasLeader reports whether this replica follows a leader. One that took entries from whoever won the
 // election for which it stood itself stays a candidate to raft, and goes on naming that leader when
 // nobody speaks to it any more: it may have been removed.
-func (r *rep) hasLeader() bool {
+func (r *localReplica) hasLeader() bool {
 	if r.trans.Leader() == 0 {
 		return false
 	}
@@ -327,47 +283,8 @@ func (r *rep) hasLeader() bool {
 	return rf == nil || rf.State() != raft.Candidate
 }
 
-// SplitApplied implements group.Events.
-func (r *rep) SplitApplied(split raftcmd.SplitTrigger, term uint64, _ hlc.Timestamp) {
-	rr := r.replica.Load()
-	if rr == nil {
-		return
-	}
-	leads := false
-	if g := r.group.Load(); g != nil { // else the log is applied anew while the replica starts
-		_, leads = g.Leading()
-	}
-	r.s.noteSplit(split.Left.RangeID, &split.Right) // before the left side shows its new bounds
-	state := rr.OnSplit(split.Left, split.Right, term, split.Locks)
-	r.s.metrics.splits.Inc()
-	r.s.spawn(func() { r.s.adoptRight(&split.Left, &split.Right, state, leads) })
-}
-
-// DescriptorApplied implements group.Events.
-func (r *rep) DescriptorApplied(desc kv.RangeDescriptor) {
-	if rr := r.replica.Load(); rr != nil {
-		rr.OnDescriptor(desc)
-	} else if g := r.group.Load(); g != nil {
-		st := g.State()
-		r.initialize(g, &st)
-	}
-	if q := r.quarantineOf(&desc); q != kv.Trusted {
-		r.enterQuarantine(q)
-	}
-	if desc.RangeID == keys.MetaRangeID {
-		r.s.spawn(func() { r.s.learnMeta(desc) })
-	}
-}
-
-// DigestRequested implements group.Events.
-func (r *rep) DigestRequested(id raftcmd.ID, pos group.Position, snap *storage.Snapshot) {
-	if !r.s.spawn(func() { r.s.digest(r.rangeID, id, pos, snap) }) {
-		_ = snap.Close()
-	}
-}
-
 // info returns the applied index and an estimate of the range's size.
-func (r *rep) info() (applied uint64, bytes int64) {
+func (r *localReplica) info() (applied uint64, bytes int64) {
 	g, d := r.group.Load(), r.desc()
 	if g == nil {
 		return 0, 0
