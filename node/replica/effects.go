@@ -13,7 +13,7 @@ import (
 
 // applied tells the lock table, the queues and the resolver what a batch did. REQUIRES: its
 // command is applied (locks go only then, S6) and its latches are held.
-func (x *execution) applied(res *eval.Result) {
+func (x *request) applied(res *eval.Result) {
 	t := x.t
 	if len(res.Written) > 0 && x.txn != nil {
 		meta := x.txn.TxnMeta
@@ -53,7 +53,7 @@ func (x *execution) applied(res *eval.Result) {
 }
 
 // ended follows the end of the batch's own transaction.
-func (x *execution) ended(e *eval.Ended) {
+func (x *request) ended(e *eval.Ended) {
 	t, id := x.t, e.Txn.ID
 	if e.Staging {
 		t.queue.Changed(id)

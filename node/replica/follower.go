@@ -42,7 +42,7 @@ func (r *Replica) closedState() ClosedState {
 }
 
 // canFollow reports whether a batch is one that a replica without the lease may answer.
-func (x *execution) canFollow() bool {
+func (x *request) canFollow() bool {
 	ba := x.ba
 	if !ba.FollowerRead || ba.CanForwardReadTimestamp || len(ba.RefreshSpans) > 0 {
 		return false
@@ -74,7 +74,7 @@ func (x *execution) canFollow() bool {
 // Nothing is latched. What lies at or below the closed timestamp changes only by the resolution of
 // intents, which each read sees or not as a whole; by garbage collection, which the threshold shows
 // afterwards; and where the replica itself is changed, which shows in the descriptor and the tenancy.
-func (x *execution) follow() (*kv.BatchResponse, error) {
+func (x *request) follow() (*kv.BatchResponse, error) {
 	r := x.r
 	x.timestamp, x.fixed = x.ba.Timestamp, true
 	at := x.readTimestamp()
@@ -112,7 +112,7 @@ func (x *execution) follow() (*kv.BatchResponse, error) {
 }
 
 // refer sends a batch to the leaseholder.
-func (x *execution) refer(why string) error {
+func (x *request) refer(why string) error {
 	x.r.metrics.followerRefusals.Inc()
 	return x.r.notLeaseholder(x.r.cfg.Group.Lease().Leader, why)
 }

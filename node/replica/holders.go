@@ -29,7 +29,7 @@ type holders struct {
 }
 
 // doubts reports whether the holder of key may be over, and notes it for checkHolders if so.
-func (x *execution) doubts(txn *kv.TxnMeta, key keys.Key, intent bool) bool {
+func (x *request) doubts(txn *kv.TxnMeta, key keys.Key, intent bool) bool {
 	if x.look {
 		return false // the locking read follows, and checks
 	}
@@ -62,7 +62,7 @@ func (x *execution) doubts(txn *kv.TxnMeta, key keys.Key, intent bool) bool {
 // pendingHere reports whether a transaction's record belongs to this range, and shows no end yet. That saves
 // the workers of a queue the questions about each other. It needs no latch: an end of which a client has heard
 // is applied.
-func (x *execution) pendingHere(txn *kv.TxnMeta) bool {
+func (x *request) pendingHere(txn *kv.TxnMeta) bool {
 	if !x.desc.Contains(txn.Key) || !x.r.readers.enter() {
 		return false
 	}
@@ -76,7 +76,7 @@ func (x *execution) pendingHere(txn *kv.TxnMeta) bool {
 
 // checkHolders asks about all doubted holders at once, and frees the rows of those that are over.
 // REQUIRES: no latches are held.
-func (x *execution) checkHolders() error {
+func (x *request) checkHolders() error {
 	r, ctx, h := x.r, x.ctx, &x.holders
 	var wg sync.WaitGroup
 	var mu sync.Mutex

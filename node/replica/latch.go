@@ -4,7 +4,7 @@ import "github.com/atolldb/atoll/node/replica/concurrency"
 
 // latch takes the batch's latches, and makes sure that the range's bounds are still those
 // that they were computed with.
-func (x *execution) latch() error {
+func (x *request) latch() error {
 	for {
 		if err := x.acquire(); err != nil {
 			return x.r.waitError(err)
@@ -35,7 +35,7 @@ const (
 
 // acquire takes the latches, and for a large read a turn on the node's cores. Who waits for a turn holds no
 // latches, or writes would wait with it; who waits for latches holds no turn, or other reads would.
-func (x *execution) acquire() error {
+func (x *request) acquire() error {
 	cores, latches := x.r.cfg.Cores, x.t.latches
 	large := !x.shape.write && !x.shape.locks && x.ba.TargetBytes >= largeRead && cores != nil
 	for try := 0; ; try++ {
@@ -67,7 +67,7 @@ func (x *execution) acquire() error {
 	}
 }
 
-func (x *execution) unlatch() {
+func (x *request) unlatch() {
 	if x.doneScan != nil {
 		x.doneScan()
 		x.doneScan = nil

@@ -229,7 +229,7 @@ func (t *leaseTerm) mergeLocks(start keys.Key, right *leftover, promised hlc.Tim
 // untilLockable waits until locks may be granted. Writes wait as well, instead of their commit: they
 // land above the mark. A commit ahead of the clock gives its locks away before reads of the present
 // see what it wrote, and in READ COMMITTED the next holder reads at the present.
-func (x *execution) untilLockable() error {
+func (x *request) untilLockable() error {
 	if x.txn == nil || !x.shape.locksKeys() {
 		return nil
 	}
@@ -262,7 +262,7 @@ func (s *shape) locksKeys() bool {
 	return s.locks
 }
 
-// claims says who granted the batch's locks. REQUIRES: serve has looked at the lease after that.
-func (x *execution) claims() []kv.LockClaim {
+// claims says who granted the batch's locks. REQUIRES: finishRead has looked at the lease after that.
+func (x *request) claims() []kv.LockClaim {
 	return x.t.locks.Claims(nil, keys.Span{Key: x.desc.Start, EndKey: x.desc.End}, x.lease.ReadLimit)
 }

@@ -154,7 +154,7 @@ func decodeOutcome(ba *kv.BatchRequest, b []byte) (br *kv.BatchResponse, whole b
 }
 
 // again answers a batch whose command was applied by an earlier try (S12).
-func (x *execution) again(outcome []byte) (*kv.BatchResponse, error) {
+func (x *request) again(outcome []byte) (*kv.BatchResponse, error) {
 	br, whole, err := decodeOutcome(x.ba, outcome)
 	if errors.Is(err, errOtherPiece) {
 		return nil, &kv.AmbiguousError{Detail: "the range was split and merged since the batch was sent first, and remembers another piece of it"}

@@ -22,7 +22,7 @@ const aboveLimitRetry = 10 * time.Millisecond
 
 // push executes a PushTxn: it waits in the pushee's queue until the pushee is over or
 // expires, or the pusher is chosen to break a deadlock.
-func (x *execution) push(req *kv.PushTxnRequest) (*kv.BatchResponse, error) {
+func (x *request) push(req *kv.PushTxnRequest) (*kv.BatchResponse, error) {
 	if req.Pusher != nil && req.Pusher.ID == req.Pushee.ID {
 		return nil, &kv.InvalidRequestError{Detail: "a transaction pushes itself"}
 	}
@@ -71,7 +71,7 @@ func (x *execution) push(req *kv.PushTxnRequest) (*kv.BatchResponse, error) {
 	}
 }
 
-func (x *execution) pushed(pushee *kv.Txn) *kv.BatchResponse {
+func (x *request) pushed(pushee *kv.Txn) *kv.BatchResponse {
 	if pushee == nil {
 		return nil
 	}
@@ -80,7 +80,7 @@ func (x *execution) pushed(pushee *kv.Txn) *kv.BatchResponse {
 
 // tryPush evaluates the push once. It returns the pushee if the push is over, or the time
 // at which the pushee expires.
-func (x *execution) tryPush(req *kv.PushTxnRequest) (*kv.Txn, hlc.Timestamp, error) {
+func (x *request) tryPush(req *kv.PushTxnRequest) (*kv.Txn, hlc.Timestamp, error) {
 	if !x.r.readers.enter() {
 		return nil, hlc.Timestamp{}, x.r.lost()
 	}
@@ -133,7 +133,7 @@ func (x *execution) tryPush(req *kv.PushTxnRequest) (*kv.Txn, hlc.Timestamp, err
 
 // proposePush replicates a push. The latch on the record belongs to the command (S6), which
 // this waits for whatever becomes of the client: it is bounded by the group.
-func (x *execution) proposePush(p *eval.Push) error {
+func (x *request) proposePush(p *eval.Push) error {
 	cmd := &raftcmd.Command{Term: x.t.term, Proposer: x.r.cfg.Node, Batch: append([]byte(nil), p.Batch.Repr()...)}
 	_ = p.Batch.Close()
 	_, err := x.r.cfg.Group.Propose(x.ctx, cmd)
@@ -189,7 +189,7 @@ func (r *Replica) waitersOf(ctx context.Context, t *kv.TxnMeta) ([]kv.TxnMeta, e
 const maxQueryWait = 2 * time.Second
 
 // queryTxn executes a QueryTxn.
-func (x *execution) queryTxn(req *kv.QueryTxnRequest) (*kv.BatchResponse, error) {
+func (x *request) queryTxn(req *kv.QueryTxnRequest) (*kv.BatchResponse, error) {
 	defer x.finish()
 	var w *concurrency.PushWait
 	if req.WaitForUpdate {
@@ -229,7 +229,7 @@ func (x *execution) queryTxn(req *kv.QueryTxnRequest) (*kv.BatchResponse, error)
 	}
 }
 
-func (x *execution) queryOnce(req *kv.QueryTxnRequest) (*kv.QueryTxnResponse, error) {
+func (x *request) queryOnce(req *kv.QueryTxnRequest) (*kv.QueryTxnResponse, error) {
 	if !x.r.readers.enter() {
 		return nil, x.r.lost()
 	}

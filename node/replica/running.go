@@ -11,7 +11,7 @@ type runningCommands struct {
 }
 
 // enter waits until no other try of x's command runs. Call leave afterwards.
-func (r *runningCommands) enter(x *execution) error {
+func (r *runningCommands) enter(x *request) error {
 	id := x.ba.CommandID
 	for {
 		r.mu.Lock()

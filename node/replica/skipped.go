@@ -62,7 +62,7 @@ func (s *skipped) forget(id kv.TxnID) {
 // lockedBy returns who keeps the batch from locking a row. Locks of committed transactions stay until the
 // clock has passed the commit (release), and a little longer. Nobody comes back to a row that SKIP LOCKED
 // leaves out, so that it frees them itself.
-func (x *execution) lockedBy(key keys.Key, s kv.LockStrength) *concurrency.Blocker {
+func (x *request) lockedBy(key keys.Key, s kv.LockStrength) *concurrency.Blocker {
 	for {
 		b := x.t.locks.Conflict(x.req, keys.Span{Key: key}, s, hlc.Timestamp{})
 		if b == nil || b.Intent || b.Queued || x.ba.WaitPolicy != kv.WaitSkipLocked {
@@ -76,14 +76,14 @@ func (x *execution) lockedBy(key keys.Key, s kv.LockStrength) *concurrency.Block
 }
 
 // skippedLock notes a row that is left out for somebody's lock.
-func (x *execution) skippedLock(b *concurrency.Blocker) {
+func (x *request) skippedLock(b *concurrency.Blocker) {
 	if len(b.Txn.Key) > 0 && !b.Queued && !x.doubts(&b.Txn, b.Key, b.Intent) && time.Since(b.Since) > staleLock {
 		x.skip(&b.Txn, b.Key)
 	}
 }
 
 // skippedIntents notes rows that are left out for somebody's intents.
-func (x *execution) skippedIntents(intents []mvcc.Intent) {
+func (x *request) skippedIntents(intents []mvcc.Intent) {
 	if len(intents) == 0 {
 		return
 	}
@@ -95,7 +95,7 @@ func (x *execution) skippedIntents(intents []mvcc.Intent) {
 	}
 }
 
-func (x *execution) skip(txn *kv.TxnMeta, key keys.Key) {
+func (x *request) skip(txn *kv.TxnMeta, key keys.Key) {
 	for i := range x.skipped {
 		if s := &x.skipped[i]; s.txn.ID == txn.ID {
 			s.intents = append(s.intents, keys.Span{Key: key})

@@ -17,7 +17,7 @@ import (
 // metIntents puts the foreign intents that an evaluation met into the lock table, and
 // returns the place to wait at. Those of transactions known to be over are resolved at once.
 // REQUIRES: the latches of the evaluation are held.
-func (x *execution) metIntents(res *eval.Result) (*concurrency.Waiter, error) {
+func (x *request) metIntents(res *eval.Result) (*concurrency.Waiter, error) {
 	for i := range res.Intents {
 		in := &res.Intents[i]
 		x.t.locks.Discover(&in.Txn, in.Key)
@@ -43,7 +43,7 @@ func (x *execution) metIntents(res *eval.Result) (*concurrency.Waiter, error) {
 }
 
 // asked returns the strongest lock that the batch's reads ask for on key.
-func (x *execution) asked(key keys.Key) kv.LockStrength {
+func (x *request) asked(key keys.Key) kv.LockStrength {
 	strength := kv.LockNone
 	for _, req := range x.ba.Requests {
 		if s, ok := req.(*kv.ScanRequest); ok && s.Span.Contains(key) {
@@ -57,7 +57,7 @@ func (x *execution) asked(key keys.Key) kv.LockStrength {
 }
 
 // metLock queues for the lock of a row that a locking scan found.
-func (x *execution) metLock(key keys.Key) (*concurrency.Waiter, error) {
+func (x *request) metLock(key keys.Key) (*concurrency.Waiter, error) {
 	span := keys.Span{Key: key}
 	strength := x.asked(key)
 	if x.ba.WaitPolicy == kv.WaitError {
@@ -73,7 +73,7 @@ func (x *execution) metLock(key keys.Key) (*concurrency.Waiter, error) {
 const staleLock = time.Second
 
 // refuse is for NOWAIT: a conflict is an error, once the holder is checked.
-func (x *execution) refuse(b *concurrency.Blocker) error {
+func (x *request) refuse(b *concurrency.Blocker) error {
 	if !b.Queued && x.doubts(&b.Txn, b.Key, b.Intent) {
 		return errUnchecked
 	}
@@ -85,7 +85,7 @@ func (x *execution) refuse(b *concurrency.Blocker) error {
 
 // wait waits at w, without latches, until it is worth trying again. Short waits cost nothing
 // but the channel: only after PushDelay does it ask about who is in the way.
-func (x *execution) wait(w *concurrency.Waiter) error {
+func (x *request) wait(w *concurrency.Waiter) error {
 	r := x.r
 	x.waiting = true
 	start := time.Now()
@@ -132,7 +132,7 @@ func (x *execution) wait(w *concurrency.Waiter) error {
 	}
 }
 
-func (x *execution) holder(w *concurrency.Waiter) kv.TxnID {
+func (x *request) holder(w *concurrency.Waiter) kv.TxnID {
 	if bs, _ := x.t.locks.Blockers(w, 0); len(bs) > 0 {
 		return bs[0].Txn.ID
 	}
@@ -141,7 +141,7 @@ func (x *execution) holder(w *concurrency.Waiter) kv.TxnID {
 
 // pushDelay is how long to wait before asking about the holders: not at all if one is known
 // to be over, or an intent's transaction is old.
-func (x *execution) pushDelay(w *concurrency.Waiter) time.Duration {
+func (x *request) pushDelay(w *concurrency.Waiter) time.Duration {
 	blockers, _ := x.t.locks.Blockers(w, 0)
 	for _, b := range blockers {
 		if _, over := x.t.locks.Finished(b.Txn.ID); over {
@@ -163,7 +163,7 @@ type pushed struct {
 
 // pushGroup is the pushes of one waiter, one per transaction in its way.
 type pushGroup struct {
-	x      *execution
+	x      *request
 	w      *concurrency.Waiter
 	ctx    context.Context
 	done   chan pushed
@@ -289,7 +289,7 @@ const maxClear = 1000
 // clear removes what a pushed transaction left in this range and the waiter met: all its
 // intents in the lock table if it is over, those that keep a read from its timestamp if it
 // was moved.
-func (x *execution) clear(ctx context.Context, b concurrency.Blocker, pushee *kv.Txn, read bool) error {
+func (x *request) clear(ctx context.Context, b concurrency.Blocker, pushee *kv.Txn, read bool) error {
 	over := pushee.Status == kv.TxnCommitted || pushee.Status == kv.TxnAborted
 	if !over && !(read && b.Intent && b.Txn.WriteTimestamp.Less(pushee.WriteTimestamp)) {
 		return nil
