@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/xdg-go/scram"
 
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 )
 
 // authenticate runs the exchange. A nil error means that the user is who they say.
@@ -130,7 +130,7 @@ func (c *conn) saslMessage(authType uint32) (mechanism, data string, err error) 
 
 // parseVerifier reads what is stored of a password.
 func parseVerifier(text string) (scram.StoredCredentials, bool) {
-	v, ok := client.ParseVerifier(text)
+	v, ok := frontend.ParseVerifier(text)
 	return scram.StoredCredentials{
 		KeyFactors: scram.KeyFactors{Salt: string(v.Salt), Iters: v.Iterations},
 		StoredKey:  v.StoredKey, ServerKey: v.ServerKey,

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/atolldb/atoll/node/sql/frontend"
 )
 
 // Config holds the limits of the SQL port. Zero fields get defaults.
@@ -32,7 +34,7 @@ type Config struct {
 	// RequireTLS refuses plain-text sessions (SQLSTATE 28000).
 	RequireTLS bool
 	// Auth decides how a client proves who it is; nil trusts everybody.
-	Auth Authenticator
+	Auth frontend.Authenticator
 	// CertificateUser returns the user that a client's certificate identifies. That user needs no
 	// password. Empty: the certificate counts for nothing, as if there were none. It may be nil.
 	CertificateUser func(tls.ConnectionState) string

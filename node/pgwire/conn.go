@@ -16,6 +16,7 @@ import (
 	"github.com/xdg-go/scram"
 
 	"github.com/atolldb/atoll/node/panics"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
@@ -43,16 +44,16 @@ type conn struct {
 	certified string
 
 	out     []byte // encoded messages, not written yet
-	current atomic.Pointer[Session]
-	sess    Session
+	current atomic.Pointer[frontend.Session]
+	sess    frontend.Session
 
 	prepared   map[string]*preparedEntry
 	portals    map[string]*portalEntry
-	deferred   *deferredExecute // an Execute that waits to see whether Sync follows
-	idleArmed  bool             // a read deadline is set
-	skipToSync bool             // after an error in the extended protocol
-	stmt       Statement        // the one in hand, for the log
-	flushes    uint64           // how often output left
+	deferred   *deferredExecute   // an Execute that waits to see whether Sync follows
+	idleArmed  bool               // a read deadline is set
+	skipToSync bool               // after an error in the extended protocol
+	stmt       frontend.Statement // the one in hand, for the log
+	flushes    uint64             // how often output left
 
 	mu      sync.Mutex // guards notices, which a session may raise at any time
 	notices []pgproto3.BackendMessage
@@ -259,7 +260,7 @@ func (c *conn) open(msg *pgproto3.StartupMessage) error {
 		}
 	}
 	c.send(&pgproto3.AuthenticationOk{})
-	sess, err := c.srv.engine.Connect(c.ctx, ConnectParams{
+	sess, err := c.srv.engine.Connect(c.ctx, frontend.ConnectParams{
 		User: user, Database: database, Settings: settings,
 		RemoteAddr: c.nc.RemoteAddr().String(), ProcessID: c.pid, Notify: c, Reserved: reserved, Terminate: c.shutdown, Interrupt: c.raw.interrupt, Sending: c.raw.sending,
 		Deallocate: c.deallocate, KeepPortals: c.keepPortals,
@@ -282,7 +283,7 @@ func (c *conn) ParameterStatus(name, value string) {
 }
 
 // Notice implements Notifier.
-func (c *conn) Notice(n *Notice) {
+func (c *conn) Notice(n *frontend.Notice) {
 	c.notify(&pgproto3.NoticeResponse{Severity: n.Severity, SeverityUnlocalized: n.Severity, Code: n.Code,
 		Message: n.Message, Detail: n.Detail, Hint: n.Hint})
 }
@@ -461,7 +462,7 @@ func (c *conn) receiveFault(err error, idle time.Duration) error {
 	var ne net.Error
 	switch {
 	case idle > 0 && errors.As(err, &ne) && ne.Timeout():
-		if c.sess.State().Txn == Idle {
+		if c.sess.State().Txn == frontend.Idle {
 			return fatal(pgerrcode.IdleSessionTimeout, "terminating connection due to idle-session timeout")
 		}
 		return fatal(pgerrcode.IdleInTransactionSessionTimeout, "terminating connection due to idle-in-transaction timeout")

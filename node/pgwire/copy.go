@@ -11,12 +11,13 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
 // copyIn asks the client for data and feeds it to the portal. When that fails, the client is
 // told at once; what it has sent meanwhile is ignored by handle, as in PostgreSQL.
-func (c *conn) copyIn(portal Portal) (string, error) {
+func (c *conn) copyIn(portal frontend.Portal) (string, error) {
 	r := &copyReader{c: c}
 	defer r.close()
 	return portal.CopyIn(c.ctx, r)
@@ -125,7 +126,7 @@ func (r *copyReader) end(err error) error {
 }
 
 // copyOut runs a COPY TO STDOUT.
-func (c *conn) copyOut(portal Portal) (string, error) {
+func (c *conn) copyOut(portal frontend.Portal) (string, error) {
 	w := &copyWriter{c: c}
 	tag, err := portal.CopyOut(c.ctx, w)
 	if err == nil && w.begun {

@@ -1,7 +1,7 @@
 // Package pgwire speaks the PostgreSQL protocol, version 3: start-up, TLS, SCRAM-SHA-256,
 // the simple and the extended query protocol with pipelining, COPY both ways, cancel
 // requests, portals with row limits. Messages are pgproto3's; what a statement means is
-// the Engine's business.
+// frontend.Engine's business.
 //
 // One goroutine serves one connection. It reads a message, acts, and collects what it has
 // to say in one buffer, which it writes when the client waits for it (Sync, Flush, a

@@ -6,21 +6,22 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // preparedEntry is a prepared statement by name.
 type preparedEntry struct {
-	stmt     Statement
-	prepared Prepared
+	stmt     frontend.Statement
+	prepared frontend.Prepared
 	empty    bool // the empty query: there is nothing to run
 }
 
 // portalEntry is a portal by name.
 type portalEntry struct {
-	stmt    Statement
-	portal  Portal
+	stmt    frontend.Statement
+	portal  frontend.Portal
 	formats []int16
 	charged int64 // for its parameters
 	empty   bool
@@ -62,7 +63,7 @@ func (c *conn) parse(m *pgproto3.Parse) error {
 }
 
 // parseOne parses a string that may hold one statement; nil is the empty query.
-func (c *conn) parseOne(query string) (Statement, error) {
+func (c *conn) parseOne(query string) (frontend.Statement, error) {
 	if strings.Trim(query, " \t\r\n;") == "" {
 		return nil, nil
 	}
@@ -106,7 +107,7 @@ func (c *conn) bind(m *pgproto3.Bind) error {
 	return nil
 }
 
-func (c *conn) bindPortal(e *portalEntry, p Prepared, m *pgproto3.Bind) error {
+func (c *conn) bindPortal(e *portalEntry, p frontend.Prepared, m *pgproto3.Bind) error {
 	want := p.ParamTypes()
 	err := c.chargeArgs(e, m, want)
 	if err != nil {
@@ -115,7 +116,7 @@ func (c *conn) bindPortal(e *portalEntry, p Prepared, m *pgproto3.Bind) error {
 	if e.formats, err = resultFormats(m.ResultFormatCodes, len(p.Columns())); err != nil {
 		return err
 	}
-	var read ReadArgs
+	var read frontend.ReadArgs
 	if len(want) > 0 {
 		read = func(env *types.Env) ([]types.Datum, error) { return decodeArgs(m, want, env) }
 	}
@@ -230,7 +231,7 @@ func (c *conn) describe(m *pgproto3.Describe) error {
 		if !ok {
 			return noSuchPortal(m.Name)
 		}
-		if p.empty || p.portal.CopyDirection() != NoCopy {
+		if p.empty || p.portal.CopyDirection() != frontend.NoCopy {
 			c.send(&pgproto3.NoData{})
 			return nil
 		}
@@ -240,7 +241,7 @@ func (c *conn) describe(m *pgproto3.Describe) error {
 	return protocolViolation("invalid DESCRIBE message subtype %d", m.ObjectType)
 }
 
-func (c *conn) sendColumns(cols []Column, formats []int16) {
+func (c *conn) sendColumns(cols []frontend.Column, formats []int16) {
 	if cols == nil {
 		c.send(&pgproto3.NoData{})
 		return
@@ -276,7 +277,7 @@ func (c *conn) execute(m *pgproto3.Execute) error {
 		return nil
 	}
 	d := &deferredExecute{entry: e, maxRows: int64(m.MaxRows)}
-	if e.portal.CopyDirection() != NoCopy {
+	if e.portal.CopyDirection() != frontend.NoCopy {
 		var err error
 		if d.answer, err = c.runExecute(d, false); err != nil {
 			return err
@@ -298,7 +299,7 @@ func (c *conn) runExecute(d *deferredExecute, last bool) (answer pgproto3.Backen
 	defer c.raw.runs(false)
 	var suspended bool
 	var tag string
-	if e.portal.CopyDirection() != NoCopy {
+	if e.portal.CopyDirection() != frontend.NoCopy {
 		tag, err = c.runCopy(e.portal)
 	} else {
 		var w *rowWriter
@@ -375,8 +376,8 @@ func (c *conn) dropPortal(name string) {
 	}
 }
 
-// keepPortals implements client.ConnectParams.
-func (c *conn) keepPortals(keep func(Portal) bool) {
+// keepPortals implements frontend.ConnectParams.
+func (c *conn) keepPortals(keep func(frontend.Portal) bool) {
 	for name, p := range c.portals {
 		if p.portal != nil && !keep(p.portal) {
 			c.dropPortal(name)
@@ -387,7 +388,7 @@ func (c *conn) keepPortals(keep func(Portal) bool) {
 // dropPortals ends all portals once no transaction holds them open. One that has failed does: a
 // rollback to a savepoint goes on with those from before.
 func (c *conn) dropPortals() {
-	if c.sess.State().Txn != Idle {
+	if c.sess.State().Txn != frontend.Idle {
 		return
 	}
 	for name := range c.portals {

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -33,10 +34,10 @@ type fakeEngine struct {
 	waiting atomic.Int32  // statements that wait
 	check   time.Duration // client_connection_check_interval
 	idle    time.Duration // idle_session_timeout
-	memory  Memory
+	memory  frontend.Memory
 }
 
-func (e *fakeEngine) Connect(_ context.Context, p ConnectParams) (Session, error) {
+func (e *fakeEngine) Connect(_ context.Context, p frontend.ConnectParams) (frontend.Session, error) {
 	if p.Database == "missing" {
 		return nil, fatal(pgerrcode.InvalidCatalogName, "database %q does not exist", p.Database)
 	}
@@ -49,9 +50,9 @@ func (e *fakeEngine) Connect(_ context.Context, p ConnectParams) (Session, error
 
 type fakeSession struct {
 	e         *fakeEngine
-	notify    Notifier
+	notify    frontend.Notifier
 	interrupt func()
-	txn       TxnStatus
+	txn       frontend.TxnStatus
 	fail      bool
 	canceled  chan struct{}
 }
@@ -61,8 +62,8 @@ type fakeStatement string
 func (f fakeStatement) Text() string        { return string(f) }
 func (f fakeStatement) Fingerprint() string { return "fp-" + string(f) }
 
-func (s *fakeSession) Parse(q string) ([]Statement, error) {
-	var out []Statement
+func (s *fakeSession) Parse(q string) ([]frontend.Statement, error) {
+	var out []frontend.Statement
 	for _, p := range strings.Split(q, ";") {
 		if p = strings.TrimSpace(p); p != "" {
 			out = append(out, fakeStatement(p))
@@ -71,7 +72,7 @@ func (s *fakeSession) Parse(q string) ([]Statement, error) {
 	return out, nil
 }
 
-func (s *fakeSession) Prepare(_ context.Context, st Statement, _ []types.OID) (Prepared, error) {
+func (s *fakeSession) Prepare(_ context.Context, st frontend.Statement, _ []types.OID) (frontend.Prepared, error) {
 	switch text := st.Text(); {
 	case text == "fail":
 		return nil, pgerror.New(pgerrcode.SyntaxError, "syntax error").At(3).WithHint("hint").WithDetail("detail")
@@ -88,10 +89,10 @@ func (s *fakeSession) Sync(context.Context, bool) error {
 	return nil
 }
 
-func (s *fakeSession) State() State {
-	st := State{Txn: s.txn, CheckClient: s.e.check, IdleTimeout: s.e.idle, Memory: s.e.memory}
+func (s *fakeSession) State() frontend.State {
+	st := frontend.State{Txn: s.txn, CheckClient: s.e.check, IdleTimeout: s.e.idle, Memory: s.e.memory}
 	if s.txn == 0 {
-		st.Txn = Idle
+		st.Txn = frontend.Idle
 	}
 	return st
 }
@@ -116,19 +117,19 @@ func (p *fakePrepared) ParamTypes() []types.OID {
 	return nil
 }
 
-func (p *fakePrepared) Columns() []Column {
+func (p *fakePrepared) Columns() []frontend.Column {
 	switch {
 	case strings.HasPrefix(p.text, "rows"), p.text == "interrupted":
-		return []Column{{Name: "n", Type: types.OIDInt8, TypeLen: 8, TypeMod: -1}, {Name: "t", Type: types.OIDText, TypeLen: -1, TypeMod: -1}}
+		return []frontend.Column{{Name: "n", Type: types.OIDInt8, TypeLen: 8, TypeMod: -1}, {Name: "t", Type: types.OIDText, TypeLen: -1, TypeMod: -1}}
 	case p.text == "arg":
-		return []Column{{Name: "n", Type: types.OIDInt8, TypeLen: 8, TypeMod: -1}}
+		return []frontend.Column{{Name: "n", Type: types.OIDInt8, TypeLen: 8, TypeMod: -1}}
 	case p.text == "last":
-		return []Column{{Name: "last", Type: types.OIDBool, TypeLen: 1, TypeMod: -1}}
+		return []frontend.Column{{Name: "last", Type: types.OIDBool, TypeLen: 1, TypeMod: -1}}
 	}
 	return nil
 }
 
-func (p *fakePrepared) Bind(_ context.Context, read ReadArgs) (Portal, error) {
+func (p *fakePrepared) Bind(_ context.Context, read frontend.ReadArgs) (frontend.Portal, error) {
 	pt := &fakePortal{fakePrepared: p}
 	if read == nil {
 		return pt, nil
@@ -145,17 +146,17 @@ type fakePortal struct {
 	next int64
 }
 
-func (p *fakePortal) CopyDirection() CopyDirection {
+func (p *fakePortal) CopyDirection() frontend.CopyDirection {
 	switch p.text {
 	case "copyin":
-		return CopyFromClient
+		return frontend.CopyFromClient
 	case "copyout":
-		return CopyToClient
+		return frontend.CopyToClient
 	}
-	return NoCopy
+	return frontend.NoCopy
 }
 
-func (p *fakePortal) Run(ctx context.Context, out RowWriter, maxRows int64, last bool) (bool, string, error) {
+func (p *fakePortal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (bool, string, error) {
 	switch {
 	case strings.HasPrefix(p.text, "rows"):
 		var n, sent int64
@@ -197,7 +198,7 @@ func (p *fakePortal) Run(ctx context.Context, out RowWriter, maxRows int64, last
 	case p.text == "unavailable":
 		return false, "", &kv.UnavailableError{RangeID: 2, Waited: time.Second}
 	case p.text == "begin":
-		p.s.txn = InTxn
+		p.s.txn = frontend.InTxn
 		return false, "BEGIN", nil
 	case p.text == "commit":
 		p.s.txn = 0
@@ -206,13 +207,13 @@ func (p *fakePortal) Run(ctx context.Context, out RowWriter, maxRows int64, last
 		p.s.fail = true
 		return false, "INSERT 0 1", nil
 	case p.text == "notice":
-		p.s.notify.Notice(&Notice{Severity: "NOTICE", Code: "00000", Message: "hello"})
+		p.s.notify.Notice(&frontend.Notice{Severity: "NOTICE", Code: "00000", Message: "hello"})
 		return false, "NOTICE", nil
 	}
 	return false, "", pgerror.New(pgerrcode.UndefinedFunction, "what is %q", p.text)
 }
 
-func (p *fakePortal) CopyIn(ctx context.Context, data CopyReader) (string, error) {
+func (p *fakePortal) CopyIn(ctx context.Context, data frontend.CopyReader) (string, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
@@ -241,7 +242,7 @@ func (p *fakePortal) CopyIn(ctx context.Context, data CopyReader) (string, error
 	}
 }
 
-func (p *fakePortal) CopyOut(_ context.Context, out CopyWriter) (string, error) {
+func (p *fakePortal) CopyOut(_ context.Context, out frontend.CopyWriter) (string, error) {
 	if err := out.Begin(1, false); err != nil {
 		return "", err
 	}

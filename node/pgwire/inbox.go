@@ -6,6 +6,8 @@ import (
 	"io"
 
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/atolldb/atoll/node/sql/frontend"
 )
 
 const (
@@ -29,7 +31,7 @@ type inbox struct {
 	refusal error  // why it is skipped
 	body    []byte // of the last message that did not fit into r
 	charged int64
-	memory  Memory // nil: nothing is charged
+	memory  frontend.Memory // nil: nothing is charged
 
 	bind     pgproto3.Bind
 	parse    pgproto3.Parse

@@ -30,7 +30,7 @@ const (
 	maxFailureUsers = 10_000
 	logFailureEvery = time.Second
 	// maxPasswordChecks is how many passwords are hashed at once. One takes a core for up to a second
-	// (client.MaxScramIterations). In SQL, the clients do that work.
+	// (frontend.MaxScramIterations). In SQL, the clients do that work.
 	maxPasswordChecks = 1
 )
 

@@ -32,6 +32,7 @@ import (
 	"github.com/xdg-go/scram"
 
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/sql/frontend"
 )
 
 // testTimeout bounds every wait on a socket: a hang is a failure, not a stuck test.
@@ -47,7 +48,7 @@ func startServer(t testing.TB, cfg Config) (*Server, string) {
 	return startEngine(t, cfg, &fakeEngine{})
 }
 
-func startEngine(t testing.TB, cfg Config, e Engine) (*Server, string) {
+func startEngine(t testing.TB, cfg Config, e frontend.Engine) (*Server, string) {
 	s, err := NewServer(cfg, e)
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -361,8 +362,8 @@ func b64(b []byte) string { return base64.StdEncoding.EncodeToString(b) }
 // verifiers is an Authenticator from a map.
 type verifiers map[string]string
 
-func (v verifiers) Credential(_ context.Context, user, _ string, _ bool) (Credential, error) {
-	return Credential{Verifier: v[user]}, nil
+func (v verifiers) Credential(_ context.Context, user, _ string, _ bool) (frontend.Credential, error) {
+	return frontend.Credential{Verifier: v[user]}, nil
 }
 
 // verifier is what a role with this password has.

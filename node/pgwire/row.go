@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -15,7 +16,7 @@ import (
 const maxRowBytes = 1 << 30
 
 // rowDescription describes result columns; formats is nil for all text.
-func rowDescription(cols []Column, formats []int16) *pgproto3.RowDescription {
+func rowDescription(cols []frontend.Column, formats []int16) *pgproto3.RowDescription {
 	d := &pgproto3.RowDescription{Fields: make([]pgproto3.FieldDescription, len(cols))}
 	for i, col := range cols {
 		d.Fields[i] = pgproto3.FieldDescription{
@@ -32,7 +33,7 @@ func rowDescription(cols []Column, formats []int16) *pgproto3.RowDescription {
 // rowWriter encodes rows straight into the connection's buffer: no slice per value.
 type rowWriter struct {
 	c       *conn
-	cols    []Column
+	cols    []frontend.Column
 	formats []int16
 	env     *types.Env
 	doomed  func() bool // the flush of a long row would fail
@@ -41,7 +42,7 @@ type rowWriter struct {
 	leaving func() error
 }
 
-func newRowWriter(c *conn, cols []Column, formats []int16) (*rowWriter, error) {
+func newRowWriter(c *conn, cols []frontend.Column, formats []int16) (*rowWriter, error) {
 	if len(formats) != 0 && len(formats) != len(cols) {
 		return nil, pgerror.New(pgerrcode.ProtocolViolation, "%d result formats for %d columns", len(formats), len(cols))
 	}

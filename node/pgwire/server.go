@@ -15,13 +15,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/atolldb/atoll/node/panics"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 )
 
 // Server serves SQL clients.
 type Server struct {
 	cfg     Config
-	engine  Engine
+	engine  frontend.Engine
 	metrics metrics
 	logins  *logins
 
@@ -45,7 +45,7 @@ type metrics struct {
 }
 
 // NewServer returns a server for an engine. The configuration must be valid.
-func NewServer(cfg Config, engine Engine) (*Server, error) {
+func NewServer(cfg Config, engine frontend.Engine) (*Server, error) {
 	cfg.EnsureDefaults()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -200,7 +200,7 @@ func (s *Server) dismiss(c *conn) {
 // nextPID returns a process ID that no connection has. REQUIRES: s.mu held.
 func (s *Server) nextPID() uint32 {
 	for {
-		id := client.ProcessID(s.cfg.Node, s.pid.Add(1))
+		id := frontend.ProcessID(s.cfg.Node, s.pid.Add(1))
 		if _, taken := s.conns[id]; !taken && id != 0 {
 			return id
 		}
@@ -212,7 +212,7 @@ func (s *Server) cancelRequest(pid uint32, key []byte) {
 		return
 	}
 	secret := binary.BigEndian.Uint32(key)
-	if client.NodeOf(int32(pid)) == s.cfg.Node || s.cfg.CancelElsewhere == nil {
+	if frontend.NodeOf(int32(pid)) == s.cfg.Node || s.cfg.CancelElsewhere == nil {
 		s.Cancel(pid, secret)
 	} else {
 		s.cfg.CancelElsewhere(pid, secret)

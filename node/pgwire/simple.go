@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/atolldb/atoll/node/panics"
+	"github.com/atolldb/atoll/node/sql/frontend"
 )
 
 // simpleQuery runs a simple-protocol string: its statements share one implicit transaction
@@ -69,7 +70,7 @@ func (c *conn) endSimple(tag string, err error) error {
 }
 
 // runSimple runs one statement with text results and no row limit.
-func (c *conn) runSimple(st Statement, last bool) (tag string, err error) {
+func (c *conn) runSimple(st frontend.Statement, last bool) (tag string, err error) {
 	c.srv.metrics.statements.Inc()
 	c.stmt = st
 	c.raw.runs(true)
@@ -84,7 +85,7 @@ func (c *conn) runSimple(st Statement, last bool) (tag string, err error) {
 		return "", err
 	}
 	defer portal.Close()
-	if portal.CopyDirection() != NoCopy {
+	if portal.CopyDirection() != frontend.NoCopy {
 		return c.runCopy(portal)
 	}
 	cols := portal.Columns()
@@ -100,8 +101,8 @@ func (c *conn) runSimple(st Statement, last bool) (tag string, err error) {
 }
 
 // runCopy runs a COPY in either direction.
-func (c *conn) runCopy(portal Portal) (tag string, err error) {
-	if portal.CopyDirection() == CopyFromClient {
+func (c *conn) runCopy(portal frontend.Portal) (tag string, err error) {
+	if portal.CopyDirection() == frontend.CopyFromClient {
 		return c.copyIn(portal)
 	}
 	return c.copyOut(portal)

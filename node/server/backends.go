@@ -15,7 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/pgwire"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/session"
 	"github.com/atolldb/atoll/node/wire"
@@ -65,7 +65,7 @@ func (b backends) Sessions(ctx context.Context) (out []catalog.SessionInfo, wait
 func (b backends) Signal(ctx context.Context, pid int32, user string, terminate bool) (bool, error) {
 	answer, err := b.send(ctx, signal{pid: pid, terminate: terminate, user: user})
 	if err != nil {
-		return false, pgerror.Wrap(err, pgerrcode.ConnectionFailure, "node %d, which has process %d, does not answer", client.NodeOf(pid), pid)
+		return false, pgerror.Wrap(err, pgerrcode.ConnectionFailure, "node %d, which has process %d, does not answer", frontend.NodeOf(pid), pid)
 	}
 	return len(answer) > 0 && answer[0] != 0, nil
 }
@@ -79,7 +79,7 @@ func (b backends) cancel(pid, secret uint32) {
 func (b backends) send(ctx context.Context, s signal) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, signalWait)
 	defer cancel()
-	return b.n.Net.Call(ctx, keys.NodeID(client.NodeOf(s.pid)), rpc.Control, rpc.MethodSQLCancel, encodeSignal(s))
+	return b.n.Net.Call(ctx, keys.NodeID(frontend.NodeOf(s.pid)), rpc.Control, rpc.MethodSQLCancel, encodeSignal(s))
 }
 
 // sessionsVersion is the first byte of encoded sessions and signals; the rest is in protobuf wire

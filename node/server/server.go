@@ -26,6 +26,7 @@ import (
 	"github.com/atolldb/atoll/node/pgwire"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/session"
@@ -310,8 +311,8 @@ type gate struct {
 	engine *session.Engine
 }
 
-// Connect implements pgwire.Engine.
-func (g gate) Connect(ctx context.Context, p pgwire.ConnectParams) (pgwire.Session, error) {
+// Connect implements frontend.Engine.
+func (g gate) Connect(ctx context.Context, p frontend.ConnectParams) (frontend.Session, error) {
 	if !g.s.ready.Load() {
 		e := pgerror.New(pgerrcode.CannotConnectNow, "the node is not ready: %s", *g.s.state.Load())
 		e.Severity = "FATAL"

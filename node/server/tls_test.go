@@ -24,6 +24,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/pgwire"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
@@ -189,12 +190,12 @@ func TestCertificateExpiry(t *testing.T) {
 // lobby is an engine that says which user got in, and an authenticator that lets nobody in by a password.
 type lobby struct{}
 
-func (lobby) Connect(_ context.Context, p pgwire.ConnectParams) (pgwire.Session, error) {
+func (lobby) Connect(_ context.Context, p frontend.ConnectParams) (frontend.Session, error) {
 	return nil, pgerror.New(pgerrcode.CannotConnectNow, "%s is in", p.User)
 }
 
-func (lobby) Credential(context.Context, string, string, bool) (pgwire.Credential, error) {
-	return pgwire.Credential{}, nil
+func (lobby) Credential(context.Context, string, string, bool) (frontend.Credential, error) {
+	return frontend.Credential{}, nil
 }
 
 // A node's certificate is a login of the superuser; any other one, or none, is no login of anybody.

@@ -1,9 +1,9 @@
 package ddl
 
-import "github.com/atolldb/atoll/node/sql/client"
+import "github.com/atolldb/atoll/node/sql/frontend"
 
 // validVerifier reports whether a role may store a verifier: logins must be able to use it, at a bounded cost.
 func validVerifier(v string) bool {
-	_, ok := client.ParseVerifier(v)
+	_, ok := frontend.ParseVerifier(v)
 	return ok
 }

@@ -49,7 +49,7 @@ type Statement struct {
 // Text is the statement's own text, without the semicolon.
 func (s *Statement) Text() string { return s.source[s.start:s.end] }
 
-// Fingerprint implements client.Statement: logs name a statement by it, since its text may hold
+// Fingerprint implements frontend.Statement: logs name a statement by it, since its text may hold
 // personal data.
 func (s *Statement) Fingerprint() string {
 	if fp, err := pg.Fingerprint(s.Text()); err == nil {

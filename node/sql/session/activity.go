@@ -12,7 +12,7 @@ import (
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
@@ -203,7 +203,7 @@ func (s *Session) signal(ctx context.Context, target *catalog.SessionInfo, termi
 	if err := s.maySignal(ctx, target, terminate); err != nil {
 		return false, err
 	}
-	if client.NodeOf(target.PID) == client.NodeOf(int32(s.pid)) || s.eng.cfg.Backends == nil {
+	if frontend.NodeOf(target.PID) == frontend.NodeOf(int32(s.pid)) || s.eng.cfg.Backends == nil {
 		return s.eng.Signal(target.PID, target.User, terminate), nil
 	}
 	return s.eng.cfg.Backends.Signal(ctx, target.PID, target.User, terminate)

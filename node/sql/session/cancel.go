@@ -27,7 +27,7 @@ var errCanceled = pgerror.New(pgerrcode.QueryCanceled, "canceling statement due 
 // errStatementTimeout is the cause after statement_timeout.
 var errStatementTimeout = pgerror.New(pgerrcode.QueryCanceled, "canceling statement due to statement timeout")
 
-// Cancel implements client.Session.
+// Cancel implements frontend.Session.
 func (s *Session) Cancel() {
 	s.steps.mu.Lock()
 	defer s.steps.mu.Unlock()

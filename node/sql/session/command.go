@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -14,12 +14,12 @@ import (
 // command is a statement that is not planned: it changes the session, the transaction
 // block or the catalog.
 type command struct {
-	columns []client.Column
+	columns []frontend.Column
 	// describe returns the columns as they are now, where they depend on the session: those of a
 	// cursor or of a named statement, which may not exist yet. nil: columns are fixed.
-	describe func() []client.Column
+	describe func() []frontend.Column
 	// run returns the command tag. out is for those with columns.
-	run func(ctx context.Context, out client.RowWriter) (tag string, err error)
+	run func(ctx context.Context, out frontend.RowWriter) (tag string, err error)
 	// copy is set instead of run for COPY.
 	copy *copyStatement
 	// block: it controls the transaction block itself and runs also in a failed one.
@@ -40,7 +40,7 @@ func (s *Session) command(st *parser.Statement) *command {
 		return s.atollCommand(st)
 	}
 	noRows := func(f func(ctx context.Context) (string, error)) *command {
-		return &command{run: func(ctx context.Context, _ client.RowWriter) (string, error) { return f(ctx) }}
+		return &command{run: func(ctx context.Context, _ frontend.RowWriter) (string, error) { return f(ctx) }}
 	}
 	switch n := st.Node.GetNode().(type) {
 	case *ast.Node_TransactionStmt:
@@ -50,7 +50,7 @@ func (s *Session) command(st *parser.Statement) *command {
 	case *ast.Node_VariableSetStmt:
 		return noRows(func(ctx context.Context) (string, error) { return s.variableSet(ctx, st, n.VariableSetStmt) })
 	case *ast.Node_VariableShowStmt:
-		return &command{columns: showColumns(n.VariableShowStmt.Name), run: func(ctx context.Context, out client.RowWriter) (string, error) {
+		return &command{columns: showColumns(n.VariableShowStmt.Name), run: func(ctx context.Context, out frontend.RowWriter) (string, error) {
 			return s.show(ctx, n.VariableShowStmt, out)
 		}}
 	case *ast.Node_DiscardStmt:
@@ -80,7 +80,7 @@ func (s *Session) command(st *parser.Statement) *command {
 	case *ast.Node_CheckPointStmt:
 		return noRows(func(context.Context) (string, error) { return "CHECKPOINT", nil }) // every commit is durable
 	case *ast.Node_LockStmt:
-		return &command{catalog: true, latest: true, run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+		return &command{catalog: true, latest: true, run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			defer s.opens(st)()
 			return "LOCK TABLE", s.lockTables(ctx, n.LockStmt)
 		}}
@@ -89,7 +89,7 @@ func (s *Session) command(st *parser.Statement) *command {
 	case *ast.Node_DoStmt:
 		return unsupported("DO is not supported: there are no procedural languages")
 	case *ast.Node_AlterSystemStmt:
-		return &command{catalog: true, alone: "ALTER SYSTEM", run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+		return &command{catalog: true, alone: "ALTER SYSTEM", run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return "ALTER SYSTEM", s.alterSystem(ctx, n.AlterSystemStmt.Setstmt)
 		}}
 	case *ast.Node_SelectStmt, *ast.Node_InsertStmt, *ast.Node_UpdateStmt, *ast.Node_DeleteStmt, *ast.Node_ExplainStmt:
@@ -99,20 +99,20 @@ func (s *Session) command(st *parser.Statement) *command {
 }
 
 func unsupported(message string) *command {
-	return &command{run: func(context.Context, client.RowWriter) (string, error) {
+	return &command{run: func(context.Context, frontend.RowWriter) (string, error) {
 		return "", pgerror.New(pgerrcode.FeatureNotSupported, "%s", message)
 	}}
 }
 
 // executeCommand runs a statement of PREPARE.
 func (s *Session) executeCommand(n *ast.ExecuteStmt) *command {
-	c := &command{catalog: true, describe: func() []client.Column {
+	c := &command{catalog: true, describe: func() []frontend.Column {
 		if ns, ok := s.named[n.Name]; ok {
 			return ns.p.Columns()
 		}
 		return nil
 	}}
-	c.run = func(ctx context.Context, out client.RowWriter) (string, error) {
+	c.run = func(ctx context.Context, out frontend.RowWriter) (string, error) {
 		p, args, err := s.executeStmt(ctx, n)
 		if err != nil {
 			return "", err

@@ -11,8 +11,8 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/copyfmt"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -200,15 +200,15 @@ func (c *copyStatement) columnFlags(d *ast.DefElem) ([]bool, error) {
 }
 
 // wireColumns tells the client how many fields a row has.
-func (c *copyStatement) wireColumns() []client.Column {
+func (c *copyStatement) wireColumns() []frontend.Column {
 	if c.query != nil {
 		return c.query.Columns()
 	}
-	return make([]client.Column, len(c.columns))
+	return make([]frontend.Column, len(c.columns))
 }
 
 // copyFrom loads rows. The whole COPY is one statement: all rows or none.
-func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data client.CopyReader) (string, error) {
+func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data frontend.CopyReader) (string, error) {
 	ins, err := s.newInserter(ctx, c)
 	if err != nil {
 		return "", err
@@ -322,7 +322,7 @@ func (c *copyStatement) where(err error, line int64, column string) error {
 }
 
 // copyTo sends rows.
-func (s *Session) copyTo(ctx context.Context, c *copyStatement, out client.CopyWriter) (string, error) {
+func (s *Session) copyTo(ctx context.Context, c *copyStatement, out frontend.CopyWriter) (string, error) {
 	cols := c.query.Columns()
 	if err := out.Begin(len(cols), c.opts.Format == copyfmt.Binary); err != nil {
 		return "", err
@@ -349,12 +349,12 @@ func (s *Session) copyTo(ctx context.Context, c *copyStatement, out client.CopyW
 	return fmt.Sprintf("COPY %d", w.rows), nil
 }
 
-// copySink formats rows. It implements client.RowWriter.
+// copySink formats rows. It implements frontend.RowWriter.
 type copySink struct {
 	s      *Session
 	c      *copyStatement
-	out    client.CopyWriter
-	cols   []client.Column
+	out    frontend.CopyWriter
+	cols   []frontend.Column
 	fields []copyfmt.Field
 	buf    []byte
 	rows   int64
@@ -362,13 +362,13 @@ type copySink struct {
 	canceled func() bool
 }
 
-// BeforeLeaving implements client.RowWriter: a COPY is settled before it begins.
+// BeforeLeaving implements frontend.RowWriter: a COPY is settled before it begins.
 func (w *copySink) BeforeLeaving(func() error) {}
 
-// Retract implements client.RowWriter: CopyData may have left.
+// Retract implements frontend.RowWriter: CopyData may have left.
 func (w *copySink) Retract() bool { return false }
 
-// WriteRow implements client.RowWriter.
+// WriteRow implements frontend.RowWriter.
 func (w *copySink) WriteRow(row []types.Datum) error {
 	for i, d := range row {
 		f := &w.fields[i]

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -106,13 +106,13 @@ func lockWords(l ast.LockClauseStrength) string {
 
 // fetchCommand runs FETCH and MOVE.
 func (s *Session) fetchCommand(n *ast.FetchStmt) *command {
-	c := &command{describe: func() []client.Column {
+	c := &command{describe: func() []frontend.Column {
 		if cur, ok := s.cursors[n.Portalname]; ok && !n.Ismove {
 			return cur.p.Columns()
 		}
 		return nil
 	}}
-	c.run = func(ctx context.Context, out client.RowWriter) (string, error) {
+	c.run = func(ctx context.Context, out frontend.RowWriter) (string, error) {
 		cur, ok := s.cursors[n.Portalname]
 		if !ok {
 			return "", pgerror.New(pgerrcode.InvalidCursorName, "cursor %q does not exist", n.Portalname)
@@ -153,7 +153,7 @@ func tagOf(n *ast.FetchStmt, count int64) string {
 }
 
 // fetch sends at most limit rows (0: all).
-func (c *cursor) fetch(ctx context.Context, out client.RowWriter, limit int64) (int64, error) {
+func (c *cursor) fetch(ctx context.Context, out frontend.RowWriter, limit int64) (int64, error) {
 	if c.done {
 		return 0, nil
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/exec"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/tempfile"
@@ -73,7 +73,7 @@ type ClusterAdmin interface {
 	HoldVersion(ctx context.Context, hold bool) error
 }
 
-// Engine makes sessions. It implements client.Engine.
+// Engine makes sessions. It implements frontend.Engine.
 type Engine struct {
 	cfg     Config
 	metrics engineMetrics
@@ -126,8 +126,8 @@ func NewEngine(cfg Config) (*Engine, error) {
 // connectTimeout bounds how long a client waits for its session when ranges do not answer.
 const connectTimeout = 20 * time.Second
 
-// Connect implements client.Engine.
-func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Session, error) {
+// Connect implements frontend.Engine.
+func (e *Engine) Connect(ctx context.Context, p frontend.ConnectParams) (frontend.Session, error) {
 	s := &Session{
 		eng: e, ctx: ctx, notify: p.Notify, user: p.User, loginUser: p.User, database: p.Database, pid: p.ProcessID, remote: p.RemoteAddr, terminate: p.Terminate, interrupt: p.Interrupt, sending: p.Sending, deallocateWire: p.Deallocate, keepPortals: p.KeepPortals,
 		started: time.Now(), vars: newSettings(), env: types.DefaultEnv(), reported: map[string]string{},
@@ -156,7 +156,7 @@ func (e *Engine) Connect(ctx context.Context, p client.ConnectParams) (client.Se
 }
 
 // startUp gives the session what its client asked for. REQUIRES: identify has succeeded.
-func (s *Session) startUp(ctx context.Context, p client.ConnectParams, db *catalog.Database) error {
+func (s *Session) startUp(ctx context.Context, p frontend.ConnectParams, db *catalog.Database) error {
 	if p.Reserved && !s.role.Superuser {
 		return fatalError(pgerrcode.TooManyConnections, "remaining connection slots are reserved for non-replication superuser connections")
 	}

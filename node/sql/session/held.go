@@ -8,8 +8,8 @@ import (
 	"errors"
 	"io"
 
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/exec"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/rowenc"
 	"github.com/atolldb/atoll/node/sql/tempfile"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -69,7 +69,7 @@ func (b heldBytes) Write(p []byte) (int, error) {
 	return n, err
 }
 
-// WriteRow implements client.RowWriter.
+// WriteRow implements frontend.RowWriter.
 func (h *heldRows) WriteRow(row []types.Datum) (err error) {
 	if h.buf, err = rowenc.AppendRow(h.buf[:0], h.ids, row); err != nil {
 		return err
@@ -82,10 +82,10 @@ func (h *heldRows) WriteRow(row []types.Datum) (err error) {
 	return err
 }
 
-// Retract implements client.RowWriter.
+// Retract implements frontend.RowWriter.
 func (h *heldRows) Retract() bool { return false }
 
-// BeforeLeaving implements client.RowWriter.
+// BeforeLeaving implements frontend.RowWriter.
 func (h *heldRows) BeforeLeaving(func() error) {}
 
 // finish ends writing.
@@ -98,7 +98,7 @@ func (h *heldRows) finish() error {
 }
 
 // fetch sends at most limit rows (0: all), and reports whether more may follow.
-func (h *heldRows) fetch(ctx context.Context, out client.RowWriter, limit int64) (n int64, more bool, err error) {
+func (h *heldRows) fetch(ctx context.Context, out frontend.RowWriter, limit int64) (n int64, more bool, err error) {
 	if h.r == nil {
 		var all io.Reader = bytes.NewReader(h.head)
 		if h.file != nil {
@@ -125,7 +125,7 @@ func (h *heldRows) fetch(ctx context.Context, out client.RowWriter, limit int64)
 	return n, true, nil
 }
 
-func (h *heldRows) send(out client.RowWriter, row []types.Datum, size int64) error {
+func (h *heldRows) send(out frontend.RowWriter, row []types.Datum, size int64) error {
 	if err := h.mem.Grow(size); err != nil {
 		return err
 	}

@@ -23,13 +23,13 @@ const (
 )
 
 // holdings are what a session holds beside the rows of a statement that runs: parse trees and plans, the
-// parameters of portals, messages. It implements client.Memory. Only the session's goroutine may use it.
+// parameters of portals, messages. It implements frontend.Memory. Only the session's goroutine may use it.
 type holdings struct {
 	budget        *exec.Memory
 	used, charged int64
 }
 
-// Grow implements client.Memory.
+// Grow implements frontend.Memory.
 func (h *holdings) Grow(n int64) error {
 	if need := h.used + n - freeHoldings - h.charged; need > 0 && h.budget != nil {
 		if err := h.budget.Grow(need); err != nil {
@@ -41,7 +41,7 @@ func (h *holdings) Grow(n int64) error {
 	return nil
 }
 
-// Shrink implements client.Memory.
+// Shrink implements frontend.Memory.
 func (h *holdings) Shrink(n int64) {
 	h.used -= n
 	if spare := h.charged - max(h.used-freeHoldings, 0); spare > 0 {
@@ -133,7 +133,7 @@ func (s *Session) prepareCharged(ctx context.Context, st *parser.Statement, para
 	return p, nil
 }
 
-// Close implements client.Prepared. Portals may still use it.
+// Close implements frontend.Prepared. Portals may still use it.
 func (p *prepared) Close() {
 	if p.users--; p.users == 0 {
 		p.release()

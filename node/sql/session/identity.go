@@ -9,9 +9,9 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/exec/rowio"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -105,7 +105,7 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 		return unsupported("this statement is not supported")
 	}
 	c := &command{catalog: true, schema: true, latest: true, alone: ddl.Alone(st.Node)}
-	c.run = func(ctx context.Context, _ client.RowWriter) (string, error) {
+	c.run = func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 		if s.tx.readOnly {
 			return "", readOnlyViolation("this statement")
 		}

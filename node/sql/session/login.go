@@ -9,27 +9,27 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/ddl"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/txn"
 )
 
-// Credential implements client.Authenticator: the role's SCRAM verifier.
-func (e *Engine) Credential(ctx context.Context, user, _ string, _ bool) (client.Credential, error) {
+// Credential implements frontend.Authenticator: the role's SCRAM verifier.
+func (e *Engine) Credential(ctx context.Context, user, _ string, _ bool) (frontend.Credential, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	t := e.cfg.DB.NewTxn(txn.Options{ReadOnly: true, Name: "authentication"})
 	defer func() { _ = t.Rollback(ctx) }()
 	role, err := catalog.LoginRole(ctx, catalogTxn{t: t}, user)
 	if err != nil {
-		return client.Credential{}, err
+		return frontend.Credential{}, err
 	}
 	if role != nil && role.Verifier != "" && !expired(role) {
-		return client.Credential{Verifier: role.Verifier}, nil
+		return frontend.Credential{Verifier: role.Verifier}, nil
 	}
 	secret, err := e.loginSecret(ctx)
-	return client.Credential{Verifier: decoyVerifier(secret, user)}, err
+	return frontend.Credential{Verifier: decoyVerifier(secret, user)}, err
 }
 
 // expired reports whether a role's password is past its VALID UNTIL.

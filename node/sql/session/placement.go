@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -49,15 +49,15 @@ type PlacementPreview struct {
 }
 
 // textColumns describes rows of texts.
-func textColumns(names ...string) []client.Column {
-	out := make([]client.Column, len(names))
+func textColumns(names ...string) []frontend.Column {
+	out := make([]frontend.Column, len(names))
 	for i, n := range names {
-		out[i] = client.Column{Name: n, Type: types.OIDText, TypeLen: -1, TypeMod: -1}
+		out[i] = frontend.Column{Name: n, Type: types.OIDText, TypeLen: -1, TypeMod: -1}
 	}
 	return out
 }
 
-func writeTexts(out client.RowWriter, values ...string) error {
+func writeTexts(out frontend.RowWriter, values ...string) error {
 	row := make([]types.Datum, len(values))
 	for i, v := range values {
 		row[i] = types.NewString(v)
@@ -68,15 +68,15 @@ func writeTexts(out client.RowWriter, values ...string) error {
 // placementCommand returns what one of the placement statements does; nil for others.
 func (s *Session) placementCommand(st *parser.Statement) *command {
 	change := func(tag string, may, f func(context.Context) error) *command {
-		return &command{catalog: true, run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+		return &command{catalog: true, run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return tag, s.changePlacement(ctx, may, f)
 		}}
 	}
 	superuser := func(what string) func(context.Context) error {
 		return func(context.Context) error { return s.superuserOnly(what) }
 	}
-	show := func(tag string, columns []client.Column, f func(context.Context, client.RowWriter) error) *command {
-		return &command{catalog: true, columns: columns, run: func(ctx context.Context, out client.RowWriter) (string, error) {
+	show := func(tag string, columns []frontend.Column, f func(context.Context, frontend.RowWriter) error) *command {
+		return &command{catalog: true, columns: columns, run: func(ctx context.Context, out frontend.RowWriter) (string, error) {
 			if s.eng.cfg.Placement == nil {
 				return "", errNoPlacement()
 			}
@@ -105,13 +105,13 @@ func (s *Session) placementCommand(st *parser.Statement) *command {
 	case *parser.ShowPolicies:
 		return show("SHOW", textColumns("policy", "kind", "survive", "voters", "used_by"), s.showPolicies)
 	case *parser.ShowPolicy:
-		return show("SHOW", textColumns("definition"), func(ctx context.Context, out client.RowWriter) error { return s.showPolicy(ctx, n.Name, out) })
+		return show("SHOW", textColumns("definition"), func(ctx context.Context, out frontend.RowWriter) error { return s.showPolicy(ctx, n.Name, out) })
 	case *parser.ShowPlacement:
-		return show("SHOW", textColumns("object", "policy", "chosen_for", "survive", "voters"), func(ctx context.Context, out client.RowWriter) error {
+		return show("SHOW", textColumns("object", "policy", "chosen_for", "survive", "voters"), func(ctx context.Context, out frontend.RowWriter) error {
 			return s.showPlacement(ctx, st, n.Object, out)
 		})
 	case *parser.ExplainPlacement:
-		return show("EXPLAIN", textColumns("PLACEMENT"), func(ctx context.Context, out client.RowWriter) error { return s.explainPlacement(ctx, st, n, out) })
+		return show("EXPLAIN", textColumns("PLACEMENT"), func(ctx context.Context, out frontend.RowWriter) error { return s.explainPlacement(ctx, st, n, out) })
 	}
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/policies"
@@ -20,7 +20,7 @@ import (
 )
 
 // showPolicies runs SHOW PLACEMENT POLICIES.
-func (s *Session) showPolicies(ctx context.Context, out client.RowWriter) error {
+func (s *Session) showPolicies(ctx context.Context, out frontend.RowWriter) error {
 	now, err := s.catalogView().Placement(ctx)
 	if err != nil {
 		return err
@@ -47,7 +47,7 @@ func (s *Session) showPolicies(ctx context.Context, out client.RowWriter) error 
 }
 
 // showPolicy runs SHOW PLACEMENT POLICY.
-func (s *Session) showPolicy(ctx context.Context, name string, out client.RowWriter) error {
+func (s *Session) showPolicy(ctx context.Context, name string, out frontend.RowWriter) error {
 	now, err := s.catalogView().Placement(ctx)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (s *Session) showPolicy(ctx context.Context, name string, out client.RowWri
 }
 
 // showPlacement runs SHOW PLACEMENT: what is in force for one object, or wherever a choice was made.
-func (s *Session) showPlacement(ctx context.Context, st *parser.Statement, what *parser.PlacementObject, out client.RowWriter) error {
+func (s *Session) showPlacement(ctx context.Context, st *parser.Statement, what *parser.PlacementObject, out frontend.RowWriter) error {
 	now, err := s.catalogView().Placement(ctx)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func (s *Session) showPlacement(ctx context.Context, st *parser.Statement, what 
 	return nil
 }
 
-func (s *Session) showOne(ctx context.Context, now *catalog.Placement, o policies.Object, out client.RowWriter) error {
+func (s *Session) showOne(ctx context.Context, now *catalog.Placement, o policies.Object, out frontend.RowWriter) error {
 	name, err := s.catalogView().Describe(ctx, o)
 	if err != nil || name == "" {
 		return err // gone since
@@ -111,7 +111,7 @@ func (s *Session) showOne(ctx context.Context, now *catalog.Placement, o policie
 }
 
 // explainPlacement runs EXPLAIN PLACEMENT.
-func (s *Session) explainPlacement(ctx context.Context, st *parser.Statement, n *parser.ExplainPlacement, out client.RowWriter) error {
+func (s *Session) explainPlacement(ctx context.Context, st *parser.Statement, n *parser.ExplainPlacement, out frontend.RowWriter) error {
 	o, _, err := s.placementObject(ctx, st, &n.Object)
 	if err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan"
@@ -21,7 +21,7 @@ import (
 
 const serializable = kv.Serializable
 
-// prepared implements client.Prepared: a command, or a plan.
+// prepared implements frontend.Prepared: a command, or a plan.
 type prepared struct {
 	s          *Session
 	st         *parser.Statement
@@ -33,7 +33,7 @@ type prepared struct {
 	release func()
 }
 
-// ParamTypes implements client.Prepared.
+// ParamTypes implements frontend.Prepared.
 func (p *prepared) ParamTypes() []types.OID {
 	if p.cmd != nil {
 		return nil
@@ -41,8 +41,8 @@ func (p *prepared) ParamTypes() []types.OID {
 	return p.plan.ParamTypes
 }
 
-// Columns implements client.Prepared.
-func (p *prepared) Columns() []client.Column {
+// Columns implements frontend.Prepared.
+func (p *prepared) Columns() []frontend.Column {
 	switch {
 	case p.cmd == nil:
 		return p.columns
@@ -52,8 +52,8 @@ func (p *prepared) Columns() []client.Column {
 	return p.cmd.columns
 }
 
-// Bind implements client.Prepared.
-func (p *prepared) Bind(ctx context.Context, read client.ReadArgs) (client.Portal, error) {
+// Bind implements frontend.Prepared.
+func (p *prepared) Bind(ctx context.Context, read frontend.ReadArgs) (frontend.Portal, error) {
 	s := p.s
 	if s.tx != nil && s.tx.failed && (p.cmd == nil || !p.cmd.block || !endsBlock(p.st)) {
 		return nil, errFailedBlock()
@@ -90,11 +90,11 @@ func (p *prepared) Bind(ctx context.Context, read client.ReadArgs) (client.Porta
 	return pt, nil
 }
 
-// portal implements client.Portal.
+// portal implements frontend.Portal.
 type portal struct {
 	p       *prepared
 	args    []types.Datum
-	columns []client.Column // as the client was told
+	columns []frontend.Column // as the client was told
 	copy    *copyStatement
 	run     *execution // a plan that is suspended
 	txn     *txn.Txn   // that run belongs to
@@ -103,8 +103,8 @@ type portal struct {
 	locks   bool       // it did, and met one: it takes them
 }
 
-// Columns implements client.Portal.
-func (pt *portal) Columns() []client.Column {
+// Columns implements frontend.Portal.
+func (pt *portal) Columns() []frontend.Column {
 	if pt.copy != nil {
 		return pt.copy.wireColumns()
 	}
@@ -122,18 +122,18 @@ func (pt *portal) told() error {
 	return nil
 }
 
-// CopyDirection implements client.Portal.
-func (pt *portal) CopyDirection() client.CopyDirection {
+// CopyDirection implements frontend.Portal.
+func (pt *portal) CopyDirection() frontend.CopyDirection {
 	switch {
 	case pt.copy == nil:
-		return client.NoCopy
+		return frontend.NoCopy
 	case pt.copy.node.IsFrom:
-		return client.CopyFromClient
+		return frontend.CopyFromClient
 	}
-	return client.CopyToClient
+	return frontend.CopyToClient
 }
 
-// Close implements client.Portal.
+// Close implements frontend.Portal.
 func (pt *portal) Close() {
 	pt.stop()
 	pt.p.Close()
@@ -147,8 +147,8 @@ func (pt *portal) stop() {
 	}
 }
 
-// CopyIn implements client.Portal. A COPY can't be run again: the client's data is gone.
-func (pt *portal) CopyIn(ctx context.Context, data client.CopyReader) (tag string, err error) {
+// CopyIn implements frontend.Portal. A COPY can't be run again: the client's data is gone.
+func (pt *portal) CopyIn(ctx context.Context, data frontend.CopyReader) (tag string, err error) {
 	err = pt.once(ctx, func(ctx context.Context) (err error) {
 		if pt.p.s.tx.readOnly {
 			return readOnlyViolation("COPY FROM")
@@ -164,8 +164,8 @@ func (pt *portal) CopyIn(ctx context.Context, data client.CopyReader) (tag strin
 	return tag, err
 }
 
-// CopyOut implements client.Portal.
-func (pt *portal) CopyOut(ctx context.Context, out client.CopyWriter) (tag string, err error) {
+// CopyOut implements frontend.Portal.
+func (pt *portal) CopyOut(ctx context.Context, out frontend.CopyWriter) (tag string, err error) {
 	err = pt.once(ctx, func(ctx context.Context) (err error) {
 		// Rows leave while others are read.
 		if err := pt.p.s.tx.kv.Settle(ctx, true); err != nil {
@@ -233,8 +233,8 @@ func (s *Session) serializeSchemaChange() {
 	s.tx.isolation = kv.Serializable
 }
 
-// Run implements client.Portal.
-func (pt *portal) Run(ctx context.Context, out client.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
+// Run implements frontend.Portal.
+func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
 	s, cmd := pt.p.s, pt.p.cmd
 	s.runs(pt.p.st.Text())
 	if s.tx != nil && s.tx.failed && (cmd == nil || !cmd.block) {
@@ -283,7 +283,7 @@ func (s *Session) statementDone(onlyRead bool) {
 
 // retry runs the statement, and again after conflicts. If it is the last of an implicit block, that is
 // committed with it.
-func (pt *portal) retry(ctx context.Context, out client.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
+func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
 	s := pt.p.s
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
 	settings := s.vars.assigned
@@ -316,7 +316,7 @@ func (pt *portal) retry(ctx context.Context, out client.RowWriter, maxRows int64
 }
 
 // step runs the plan, or the rest of it. last says that an implicit transaction commits next.
-func (pt *portal) step(ctx context.Context, out client.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
+func (pt *portal) step(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
 	s := pt.p.s
 	if pt.run != nil {
 		if pt.txn != s.tx.kv {
@@ -404,7 +404,7 @@ func retryable(err error) bool { return txn.IsRetryable(err) || catalog.IsRestar
 // COMMITTED a later one may be run again as well, and what it has locked stays locked. committing says
 // that the commit of the implicit block has failed: all of the block is undone. start is the statement's own
 // savepoint, if it has one.
-func (s *Session) restart(ctx context.Context, pt *portal, out client.RowWriter, start *savepoint, cause error, committing bool) bool {
+func (s *Session) restart(ctx context.Context, pt *portal, out frontend.RowWriter, start *savepoint, cause error, committing bool) bool {
 	pt.stop()
 	if !out.Retract() {
 		return false

@@ -9,8 +9,8 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/exec"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
@@ -24,7 +24,7 @@ import (
 // planned is a statement's plan and what it was made of.
 type planned struct {
 	plan    *plan.Plan
-	columns []client.Column
+	columns []frontend.Column
 	path    namePath          // when it was made
 	schemas *catalog.Searched // where its relations were found
 }
@@ -94,13 +94,13 @@ type namePath struct{ search, user string }
 
 func (s *Session) namePath() namePath { return namePath{s.vars.raw("search_path"), s.user} }
 
-func wireColumns(pl *plan.Plan) []client.Column {
+func wireColumns(pl *plan.Plan) []frontend.Column {
 	if pl.Columns == nil {
 		return nil
 	}
-	out := make([]client.Column, len(pl.Columns))
+	out := make([]frontend.Column, len(pl.Columns))
 	for i, c := range pl.Columns {
-		out[i] = client.Column{Name: c.Name, TableOID: uint32(c.Table), AttNum: int16(c.Attr), Type: c.Typ, TypeLen: -1, TypeMod: c.Mod}
+		out[i] = frontend.Column{Name: c.Name, TableOID: uint32(c.Table), AttNum: int16(c.Attr), Type: c.Typ, TypeLen: -1, TypeMod: c.Mod}
 		if t, ok := types.Lookup(c.Typ); ok {
 			out[i].TypeLen = t.Len
 		}
@@ -161,7 +161,7 @@ func (p *prepared) fresh(ctx context.Context) (bool, error) {
 	return view.SameSchemas(ctx, path, p.schemas)
 }
 
-func sameColumns(a, b []client.Column) bool {
+func sameColumns(a, b []frontend.Column) bool {
 	if len(a) != len(b) {
 		return false
 	}
@@ -234,7 +234,7 @@ func (s *Session) statementMemory() *exec.Memory {
 func (e *Engine) newRowID() int64 { return catalog.NewRowID(e.cfg.Node) }
 
 // send sends at most limit rows (0: all), and reports whether more may follow.
-func (e *execution) send(ctx context.Context, out client.RowWriter, limit int64) (n int64, more bool, err error) {
+func (e *execution) send(ctx context.Context, out frontend.RowWriter, limit int64) (n int64, more bool, err error) {
 	out.BeforeLeaving(e.leaving)
 	defer e.s.catalogView().Running(nil)()
 	if t := e.s.tx.kv; e.parked {
@@ -292,7 +292,7 @@ func (e *execution) close() {
 }
 
 // runPlanned runs a plan to its end.
-func (s *Session) runPlanned(ctx context.Context, p *prepared, args []types.Datum, out client.RowWriter) (string, error) {
+func (s *Session) runPlanned(ctx context.Context, p *prepared, args []types.Datum, out frontend.RowWriter) (string, error) {
 	ex, err := s.open(ctx, p, args, false)
 	if err != nil {
 		return "", err
@@ -305,7 +305,7 @@ func (s *Session) runPlanned(ctx context.Context, p *prepared, args []types.Datu
 }
 
 // runInto runs a query's rows into a sink.
-func (s *Session) runInto(ctx context.Context, p *prepared, out client.RowWriter) error {
+func (s *Session) runInto(ctx context.Context, p *prepared, out frontend.RowWriter) error {
 	_, err := s.runPlanned(ctx, p, nil, out)
 	return err
 }
@@ -344,16 +344,16 @@ func stringNode(v string) *ast.Node {
 // oneValue keeps the first value of the last row.
 type oneValue struct{ v types.Datum }
 
-// WriteRow implements client.RowWriter.
+// WriteRow implements frontend.RowWriter.
 func (o *oneValue) WriteRow(row []types.Datum) error {
 	o.v = row[0]
 	return nil
 }
 
-// BeforeLeaving implements client.RowWriter.
+// BeforeLeaving implements frontend.RowWriter.
 func (o *oneValue) BeforeLeaving(func() error) {}
 
-// Retract implements client.RowWriter.
+// Retract implements frontend.RowWriter.
 func (o *oneValue) Retract() bool { return true }
 
 // duplicateKey names the constraint that a key belongs to.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/exec/rowio"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -50,15 +50,15 @@ func (s *Session) atollCommand(st *parser.Statement) *command {
 		if n.Index {
 			tag = "ALTER INDEX"
 		}
-		return &command{catalog: true, alone: tag + " ... SPLIT AT", run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+		return &command{catalog: true, alone: tag + " ... SPLIT AT", run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return tag, s.splitAt(ctx, st, n)
 		}}
 	case *parser.AlterNode:
-		return &command{catalog: true, alone: "ALTER NODE", run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+		return &command{catalog: true, alone: "ALTER NODE", run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return "ALTER NODE", s.alterNode(ctx, n)
 		}}
 	case *parser.AlterClusterVersion:
-		return &command{catalog: true, alone: "ALTER CLUSTER", run: func(ctx context.Context, _ client.RowWriter) (string, error) {
+		return &command{catalog: true, alone: "ALTER CLUSTER", run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return "ALTER CLUSTER", s.holdVersion(ctx, n.Hold)
 		}}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/panics"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
 	"github.com/atolldb/atoll/node/sql/ddl"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -19,12 +19,12 @@ import (
 	"github.com/atolldb/atoll/node/txn"
 )
 
-// Session is one client's session. It implements client.Session. Only Cancel is safe for
+// Session is one client's session. It implements frontend.Session. Only Cancel is safe for
 // concurrent use.
 type Session struct {
 	eng        *Engine
 	ctx        context.Context // ends when the client is gone
-	notify     client.Notifier
+	notify     frontend.Notifier
 	user       string // the current role's name, see loadRole
 	loginUser  string // as the client gave it when it connected
 	database   string
@@ -36,11 +36,11 @@ type Session struct {
 	pid        uint32
 	remote     string      // the client's address
 	terminate  func()      // ends the connection
-	interrupt  func()      // see client.ConnectParams
+	interrupt  func()      // see frontend.ConnectParams
 	sending    func() bool // the same
-	// deallocateWire drops statements that the protocol prepared; see client.ConnectParams, also for keepPortals.
+	// deallocateWire drops statements that the protocol prepared; see frontend.ConnectParams, also for keepPortals.
 	deallocateWire func(name string) bool
-	keepPortals    func(keep func(client.Portal) bool)
+	keepPortals    func(keep func(frontend.Portal) bool)
 	started        time.Time
 
 	vars  *settings
@@ -72,8 +72,8 @@ type Session struct {
 	trees int64 // charged for the text that is worked on
 }
 
-// Parse implements client.Session.
-func (s *Session) Parse(query string) ([]client.Statement, error) {
+// Parse implements frontend.Session.
+func (s *Session) Parse(query string) ([]frontend.Statement, error) {
 	s.works() // a long text takes long
 	sts, err := s.parse(query)
 	if err != nil {
@@ -81,20 +81,20 @@ func (s *Session) Parse(query string) ([]client.Statement, error) {
 		return nil, err
 	}
 	s.several = len(sts) > 1
-	out := make([]client.Statement, len(sts))
+	out := make([]frontend.Statement, len(sts))
 	for i, st := range sts {
 		out[i] = st
 	}
 	return out, nil
 }
 
-// State implements client.Session.
-func (s *Session) State() client.State {
-	st := client.State{Txn: client.Idle, Env: s.env, CheckClient: s.checkClient, Memory: &s.holds}
+// State implements frontend.Session.
+func (s *Session) State() frontend.State {
+	st := frontend.State{Txn: frontend.Idle, Env: s.env, CheckClient: s.checkClient, Memory: &s.holds}
 	if s.tx != nil && !s.tx.implicit {
-		st.Txn = client.InTxn
+		st.Txn = frontend.InTxn
 		if s.tx.failed {
-			st.Txn = client.Failed
+			st.Txn = frontend.Failed
 		}
 		st.IdleTimeout = s.vars.duration("idle_in_transaction_session_timeout")
 		return st
@@ -103,7 +103,7 @@ func (s *Session) State() client.State {
 	return st
 }
 
-// Sync implements client.Session.
+// Sync implements frontend.Session.
 func (s *Session) Sync(ctx context.Context, failed bool) error {
 	defer s.rests()
 	s.several = false
@@ -130,7 +130,7 @@ func (s *Session) Sync(ctx context.Context, failed bool) error {
 	return nil
 }
 
-// Close implements client.Session.
+// Close implements frontend.Session.
 func (s *Session) Close() {
 	s.rollback()
 	s.closeCursors()
@@ -181,8 +181,8 @@ func (s *Session) abandon() {
 	})
 }
 
-// Prepare implements client.Session.
-func (s *Session) Prepare(ctx context.Context, st client.Statement, paramTypes []types.OID) (client.Prepared, error) {
+// Prepare implements frontend.Session.
+func (s *Session) Prepare(ctx context.Context, st frontend.Statement, paramTypes []types.OID) (frontend.Prepared, error) {
 	ps, ok := st.(*parser.Statement)
 	if !ok {
 		return nil, pgerror.New(pgerrcode.InternalError, "statement of type %T was not made by this session", st)

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -354,21 +354,21 @@ func (s *Session) applySettings() {
 }
 
 // showColumns describes SHOW's result.
-func showColumns(name string) []client.Column {
-	text := func(n string) client.Column {
-		return client.Column{Name: n, Type: types.OIDText, TypeLen: -1, TypeMod: -1}
+func showColumns(name string) []frontend.Column {
+	text := func(n string) frontend.Column {
+		return frontend.Column{Name: n, Type: types.OIDText, TypeLen: -1, TypeMod: -1}
 	}
 	if strings.EqualFold(name, "all") {
-		return []client.Column{text("name"), text("setting"), text("description")}
+		return []frontend.Column{text("name"), text("setting"), text("description")}
 	}
 	if d, ok := settingIndex[strings.ToLower(name)]; ok {
 		name = d.name
 	}
-	return []client.Column{text(name)}
+	return []frontend.Column{text(name)}
 }
 
 // show runs SHOW.
-func (s *Session) show(_ context.Context, st *ast.VariableShowStmt, out client.RowWriter) (string, error) {
+func (s *Session) show(_ context.Context, st *ast.VariableShowStmt, out frontend.RowWriter) (string, error) {
 	if strings.EqualFold(st.Name, "all") {
 		for _, name := range s.vars.names() {
 			v, _ := s.showValue(name)

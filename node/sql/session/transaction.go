@@ -10,7 +10,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/client"
+	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -352,7 +352,7 @@ func (s *Session) releaseStmt(name string) (string, error) {
 	for _, c := range s.cursors {
 		c.depth = min(c.depth, i)
 	}
-	s.keepPortals(func(p client.Portal) bool {
+	s.keepPortals(func(p frontend.Portal) bool {
 		pt := p.(*portal)
 		pt.depth = min(pt.depth, i)
 		return true
@@ -380,7 +380,7 @@ func (s *Session) rollbackToStmt(ctx context.Context, name string) (string, erro
 	s.tx.savepoints = s.tx.savepoints[:i+1]
 	s.tx.failed, s.tx.readOnly = false, sp.readOnly
 	s.closeCursorsAbove(i)
-	s.keepPortals(func(p client.Portal) bool { return p.(*portal).depth <= i })
+	s.keepPortals(func(p frontend.Portal) bool { return p.(*portal).depth <= i })
 	s.restoreSettings(sp.settings)
 	return "ROLLBACK", nil
 }
@@ -480,5 +480,5 @@ func (s *Session) notice(severity, code, message string) {
 	if severity == "NOTICE" && (least == "warning" || least == "error") || severity == "WARNING" && least == "error" {
 		return
 	}
-	s.notify.Notice(&client.Notice{Severity: severity, Code: code, Message: message})
+	s.notify.Notice(&frontend.Notice{Severity: severity, Code: code, Message: message})
 }

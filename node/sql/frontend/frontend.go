@@ -1,6 +1,6 @@
-// Package client is the seam between a client protocol and SQL: what a protocol server asks of
+// Package frontend is the interface between a client protocol and SQL: what a protocol server asks of
 // sessions. Package session implements it, package pgwire uses it.
-package client
+package frontend
 
 import (
 	"context"
