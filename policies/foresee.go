@@ -44,7 +44,7 @@ func SurvivalOf(voters []placement.Voter) Survival {
 type Outlook struct {
 	Survives Survival
 	// Voters of a range are where they sit best. With more zones than voters other ranges have
-	// other seats, as good by placement.Score.
+	// other slots, as good by placement.Score.
 	Voters []placement.Voter
 	Zones  []ZoneOutlook // in the topology's order
 }
@@ -102,7 +102,7 @@ func (p *Policy) Foresee(t topology.Topology) (Outlook, error) {
 	return out, nil
 }
 
-// bestVoters seats the voters on the nodes of a topology.
+// bestVoters places the voters on the nodes of a topology.
 func (p *Policy) bestVoters(t topology.Topology, rule *placement.Rule) ([]placement.Voter, error) {
 	var rooms []placement.Room
 	regions := map[string]int32{}
@@ -114,15 +114,15 @@ func (p *Policy) bestVoters(t topology.Topology, rule *placement.Rule) ([]placem
 		}
 		if rz.Voter != placement.NoCopy {
 			rooms = append(rooms, placement.Room{Free: p.usable(z),
-				Seat: placement.Seat{Zone: int32(i), Region: regions[z.Region], Witness: rz.Voter == placement.Witness, Rank: int32(rz.LeaseRank)}})
+				Slot: placement.Slot{Zone: int32(i), Region: regions[z.Region], Witness: rz.Voter == placement.Witness, Rank: int32(rz.LeaseRank)}})
 		}
 	}
-	seats := placement.Spread(rule.Survive, rule.Voters, rooms)
-	if len(seats) < rule.Voters {
-		return nil, fmt.Errorf("policy %q: only %d of %d voters find a place that keeps survive: %s; check the roles of the zones", p.Name, len(seats), rule.Voters, p.Survive)
+	slots := placement.Spread(rule.Survive, rule.Voters, rooms)
+	if len(slots) < rule.Voters {
+		return nil, fmt.Errorf("policy %q: only %d of %d voters find a place that keeps survive: %s; check the roles of the zones", p.Name, len(slots), rule.Voters, p.Survive)
 	}
-	voters := make([]placement.Voter, len(seats))
-	for i, s := range seats {
+	voters := make([]placement.Voter, len(slots))
+	for i, s := range slots {
 		voters[i] = placement.Voter{Node: int32(i), At: zones[s.Zone].Locality(), Witness: s.Witness}
 	}
 	return voters, nil

@@ -187,7 +187,7 @@ func TestGoalAgainstBruteForce(t *testing.T) {
 				got, want := p.Check(top) == nil, bruteForce(p, top)
 				if got {
 					out, err := p.Foresee(top)
-					require.NoError(t, err, "what Check accepts can be seated")
+					require.NoError(t, err, "what Check accepts can be placed")
 					kept := []int{out.Survives.Nodes, out.Survives.Zones, out.Survives.Regions}
 					require.Positive(t, kept[p.Survive.Tier()], "%s over %+v: %+v", p.Format(), zones, out)
 				}

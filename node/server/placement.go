@@ -17,7 +17,7 @@ import (
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology"
 	"github.com/atolldb/atoll/topology/allocator"
-	"github.com/atolldb/atoll/topology/allocator/fleet"
+	"github.com/atolldb/atoll/topology/allocator/simulator"
 )
 
 // placer says what policies are checked against, and what they would move. It implements
@@ -65,7 +65,7 @@ func (p *placer) Preview(ctx context.Context, m *policies.Map, spans []policies.
 	if err != nil {
 		return out, err
 	}
-	f := fleet.New(p.fleetNodes(), m.Rules)
+	f := simulator.New(p.allocatorNodes(), m.Rules)
 	// What a policy moves, not what evens nodes out.
 	f.Settings.ReplicaSlack, f.Settings.LeaseSlack = 1, 1
 	f.CopyBytesPerSecond = p.n.Store.SnapshotBytesPerSecond()
@@ -105,7 +105,7 @@ func (p *placer) Preview(ctx context.Context, m *policies.Map, spans []policies.
 	return out, nil
 }
 
-func countChanges(out *session.PlacementPreview, c *fleet.Counts) {
+func countChanges(out *session.PlacementPreview, c *simulator.Counts) {
 	for _, n := range c.Changes {
 		out.Changes += n
 	}
@@ -115,8 +115,8 @@ func countChanges(out *session.PlacementPreview, c *fleet.Counts) {
 	out.Leases = c.Changes[allocator.TransferLease]
 }
 
-// fleetNodes are the nodes as the allocator sees them now.
-func (p *placer) fleetNodes() []allocator.Node {
+// allocatorNodes are the nodes as the allocator sees them now.
+func (p *placer) allocatorNodes() []allocator.Node {
 	all := p.n.Directory.All()
 	places := rebalance.Places(all)
 	var nodes []allocator.Node

@@ -7,26 +7,26 @@ import (
 )
 
 // act returns a change.
-func (t *turn) act(c Change) (Decision, bool) {
+func (t *decider) act(c Change) (Decision, bool) {
 	c.Range = t.r.ID
 	return Decision{Verdict: Act, Change: c, Reason: c.Reason}, true
 }
 
 // wait leaves a range as it is until what it waits for is there; the priority tells whether it lacks
 // something meanwhile.
-func (t *turn) wait(priority Priority, format string, args ...any) (Decision, bool) {
+func (t *decider) wait(priority Priority, format string, args ...any) (Decision, bool) {
 	return Decision{Verdict: Waiting, Change: Change{Priority: priority}, Reason: t.say(format, args...)}, true
 }
 
 // isStuck notes what can't be done; the ladder goes on.
-func (t *turn) isStuck(format string, args ...any) {
+func (t *decider) isStuck(format string, args ...any) {
 	if t.stuck.Verdict != Stuck {
 		t.stuck = Decision{Verdict: Stuck, Reason: t.say(format, args...)}
 	}
 }
 
 // add begins a copy.
-func (t *turn) add(c candidate, priority Priority, reason string) (Decision, bool) {
+func (t *decider) add(c candidate, priority Priority, reason string) (Decision, bool) {
 	sender := t.members[t.lease].site
 	if c.limited || t.l.nodes[sender].sending >= t.a.set.Limits.Send {
 		return Decision{Verdict: Deferred, Reason: t.say("%s; %s receives %d copies and %s sends %d: as many as may run at a time",
@@ -41,7 +41,7 @@ func (t *turn) add(c candidate, priority Priority, reason string) (Decision, boo
 
 // remove takes a replica away, after the lease if it has that; where its zone wants a copy that
 // does not vote, it stays as one.
-func (t *turn) remove(m *member, priority Priority, reason string) (Decision, bool) {
+func (t *decider) remove(m *member, priority Priority, reason string) (Decision, bool) {
 	if t.lease >= 0 && m == &t.members[t.lease] {
 		to := t.leaseTarget(func(o *member) bool { return o != m })
 		if to == nil {
@@ -58,7 +58,7 @@ func (t *turn) remove(m *member, priority Priority, reason string) (Decision, bo
 }
 
 // transfer moves the lease.
-func (t *turn) transfer(to *member, priority Priority, reason string) (Decision, bool) {
+func (t *decider) transfer(to *member, priority Priority, reason string) (Decision, bool) {
 	if priority >= Preference && t.l.nodes[to.site].leases >= t.a.set.Limits.Leases {
 		return Decision{Verdict: Deferred, Reason: t.say("%s; %s has been given %d leases, as many as it may get at a time", reason, t.name(to), t.a.set.Limits.Leases)}, true
 	}
@@ -69,7 +69,7 @@ func (t *turn) transfer(to *member, priority Priority, reason string) (Decision,
 //
 // REQUIRES: S19: every voter that stays is reachable and has caught up, and the lease is held
 // outside the failure domains whose loss would stop the range between the two.
-func (t *turn) window(kind Kind, x, other *member, priority Priority, reason string) (Decision, bool) {
+func (t *decider) window(kind Kind, x, other *member, priority Priority, reason string) (Decision, bool) {
 	var plus, minus []*member // of the first entry
 	leaves := other
 	switch kind {
@@ -105,15 +105,15 @@ func (t *turn) window(kind Kind, x, other *member, priority Priority, reason str
 
 // outside returns who may lead a window: who neither comes nor goes in it, in a failure domain whose loss
 // would not stop the range between the two entries.
-func (t *turn) outside(x, other *member, plus, minus []*member) func(*member) bool {
+func (t *decider) outside(x, other *member, plus, minus []*member) func(*member) bool {
 	return func(m *member) bool {
-		return m != other && m != x && !t.weakIn(t.domain(m.site, m.seat), plus, minus)
+		return m != other && m != x && !t.weakIn(t.domain(m.site, m.slot), plus, minus)
 	}
 }
 
 // opens reports whether it is worth waiting for the window in which x replaces other: no voter that stays
 // is lost for good, and there is one to lead it.
-func (t *turn) opens(x, other *member) bool {
+func (t *decider) opens(x, other *member) bool {
 	for i := range t.members {
 		if m := &t.members[i]; m.Type.votes() && m != other && m.why == onLostNode {
 			return false
@@ -124,7 +124,7 @@ func (t *turn) opens(x, other *member) bool {
 }
 
 // weakIn reports whether the loss of a failure domain would stop the range after one entry.
-func (t *turn) weakIn(domain int32, plus, minus []*member) bool {
+func (t *decider) weakIn(domain int32, plus, minus []*member) bool {
 	voters, left := 0, 0
 	for i := range t.members {
 		m := &t.members[i]
@@ -132,7 +132,7 @@ func (t *turn) weakIn(domain int32, plus, minus []*member) bool {
 			continue
 		}
 		voters++
-		if m.reachable && t.domain(m.site, m.seat) != domain {
+		if m.reachable && t.domain(m.site, m.slot) != domain {
 			left++
 		}
 	}
@@ -141,7 +141,7 @@ func (t *turn) weakIn(domain int32, plus, minus []*member) bool {
 
 // search is what a place for a voter must be like.
 type search struct {
-	base   []placement.Seat // the voters beside it
+	base   []placement.Slot // the voters beside it
 	within int              // how many may be over (placement.Score); more are refused
 	fill   float64          // how full its disk may be
 	limit  int              // copies that it may receive at a time
@@ -162,11 +162,11 @@ type candidate struct {
 
 // find returns the best place for a voter: by score, then where a copy is already, then what is
 // within the limits, then the zone that is near, then the least burdened node.
-func (t *turn) find(q search) candidate {
+func (t *decider) find(q search) candidate {
 	best := candidate{site: -1}
 	nearZone := int32(-1)
 	if q.near != nil {
-		nearZone = q.near.seat.Zone
+		nearZone = q.near.slot.Zone
 	}
 	bestNear := false
 	for z := range t.rule.zones {
@@ -174,7 +174,7 @@ func (t *turn) find(q search) candidate {
 		if zr.Voter == placement.NoCopy || zr.pool < 0 {
 			continue
 		}
-		score := t.grade(append(q.base, zr.seat))
+		score := t.grade(append(q.base, zr.slot))
 		if score.Over > q.within || best.site >= 0 && score.Compare(best.score) > 0 {
 			continue
 		}
@@ -183,7 +183,7 @@ func (t *turn) find(q search) candidate {
 			continue
 		}
 		c.score = score
-		near := zr.seat.Zone == nearZone
+		near := zr.slot.Zone == nearZone
 		if best.site < 0 || score.Compare(best.score) < 0 || t.prefer(&c, near, &best, bestNear) {
 			best, bestNear = c, near
 		}
@@ -192,7 +192,7 @@ func (t *turn) find(q search) candidate {
 }
 
 // prefer orders candidates of equal score.
-func (t *turn) prefer(c *candidate, near bool, o *candidate, otherNear bool) bool {
+func (t *decider) prefer(c *candidate, near bool, o *candidate, otherNear bool) bool {
 	if (c.member != nil) != (o.member != nil) {
 		return c.member != nil
 	}
@@ -206,24 +206,24 @@ func (t *turn) prefer(c *candidate, near bool, o *candidate, otherNear bool) boo
 }
 
 // candidateIn returns the best place in one zone.
-func (t *turn) candidateIn(zr *zoneRule, q search) candidate {
+func (t *decider) candidateIn(zr *zoneRule, q search) candidate {
 	for i := range t.members {
 		m := &t.members[i]
-		if !m.Type.votes() && m != q.not && m.seat.Zone == zr.seat.Zone && m.why == fits && m.reachable && m.Type.witness() == zr.seat.Witness &&
+		if !m.Type.votes() && m != q.not && m.slot.Zone == zr.slot.Zone && m.why == fits && m.reachable && m.Type.witness() == zr.slot.Witness &&
 			t.a.sites[m.site].standing == usable {
-			return candidate{member: m, site: m.site, witness: zr.seat.Witness}
+			return candidate{member: m, site: m.site, witness: zr.slot.Witness}
 		}
 	}
 	site, limited := t.pick(zr.pool, q)
 	if site < 0 {
 		return candidate{site: -1}
 	}
-	return candidate{site: site, limited: limited, witness: zr.seat.Witness, burden: t.a.burden(t.l, site, t.a.replicaWeight(t.r, zr.seat.Witness))}
+	return candidate{site: site, limited: limited, witness: zr.slot.Witness, burden: t.a.burden(t.l, site, t.a.replicaWeight(t.r, zr.slot.Witness))}
 }
 
 // pick returns the least loaded node of a pool that may take a replica: one that has answered for
 // the probation, else one that has not (it may go as it came), else one at its limit. -1: none.
-func (t *turn) pick(pool int32, q search) (site int32, limited bool) {
+func (t *decider) pick(pool int32, q search) (site int32, limited bool) {
 	young, full := int32(-1), int32(-1)
 	for _, n := range t.l.order[pool] {
 		switch {
@@ -245,7 +245,7 @@ func (t *turn) pick(pool int32, q search) (site int32, limited bool) {
 }
 
 // refuses says why a usable node can't take a replica of the range; "" if it can.
-func (t *turn) refuses(n int32, q search) string {
+func (t *decider) refuses(n int32, q search) string {
 	switch {
 	case t.on(n) != nil:
 		return "it has a replica of the range"
@@ -261,7 +261,7 @@ func (t *turn) refuses(n int32, q search) string {
 const fullReason = "its disk would be too full"
 
 // noPlace says why no candidate was found, and what would help.
-func (t *turn) noPlace() string {
+func (t *decider) noPlace() string {
 	if t.quiet {
 		return ""
 	}

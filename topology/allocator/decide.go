@@ -8,17 +8,17 @@ import (
 
 // Decide returns the next change of one range.
 func (a *Allocator) Decide(r *Range) Decision {
-	var t turn
+	var t decider
 	return t.decide(a, &a.now, r)
 }
 
 // ladder is described in the package's documentation.
-var ladder = []func(*turn) (Decision, bool){
-	(*turn).leaveLease, (*turn).excess, (*turn).shortage, (*turn).drop, (*turn).finish, (*turn).improve,
-	(*turn).nonVoters, (*turn).fullDisk, (*turn).preferLease, (*turn).balanceLease, (*turn).balanceReplicas,
+var ladder = []func(*decider) (Decision, bool){
+	(*decider).leaveLease, (*decider).excess, (*decider).shortage, (*decider).drop, (*decider).finish, (*decider).improve,
+	(*decider).nonVoters, (*decider).fullDisk, (*decider).preferLease, (*decider).balanceLease, (*decider).balanceReplicas,
 }
 
-func (t *turn) decide(a *Allocator, l *loads, r *Range) Decision {
+func (t *decider) decide(a *Allocator, l *loads, r *Range) Decision {
 	if r.Rule < 0 || r.Rule >= len(a.rules) {
 		return Decision{Verdict: Stuck, Reason: fmt.Sprintf("range %d refers to rule %d of %d; compile the policies again", r.ID, r.Rule, len(a.rules))}
 	}
@@ -36,7 +36,7 @@ func (t *turn) decide(a *Allocator, l *loads, r *Range) Decision {
 }
 
 // standStill: what can't be changed now.
-func (t *turn) standStill() (Decision, bool) {
+func (t *decider) standStill() (Decision, bool) {
 	switch {
 	case t.r.Busy:
 		return t.wait(Load, "a change is under way")
@@ -50,7 +50,7 @@ func (t *turn) standStill() (Decision, bool) {
 }
 
 // leaveLease takes the lease from where it must not stay.
-func (t *turn) leaveLease() (Decision, bool) {
+func (t *decider) leaveLease() (Decision, bool) {
 	m := &t.members[t.lease]
 	if m.site < 0 {
 		return t.wait(Repair, "the view does not know the leaseholder's node %d", m.Node)
@@ -82,7 +82,7 @@ func (t *turn) leaveLease() (Decision, bool) {
 }
 
 // anyVoter returns a voter that can serve for the time being, though its node drains.
-func (t *turn) anyVoter(without *member) *member {
+func (t *decider) anyVoter(without *member) *member {
 	for i := range t.members {
 		if o := &t.members[i]; o != without && o.Type == Voter && o.reachable && o.CaughtUp {
 			return o
@@ -93,7 +93,7 @@ func (t *turn) anyVoter(without *member) *member {
 
 // excess removes a voter where there are more than the rule wants. It comes before all that adds
 // one: an even number of voters survives no more failures than one fewer, and costs more.
-func (t *turn) excess() (Decision, bool) {
+func (t *decider) excess() (Decision, bool) {
 	if t.voters <= t.rule.Voters {
 		return Decision{}, false
 	}
@@ -119,7 +119,7 @@ func (t *turn) excess() (Decision, bool) {
 }
 
 // worse reports whether m should rather go than o, for x if it is not nil.
-func (t *turn) worse(m, o, x *member) bool {
+func (t *decider) worse(m, o, x *member) bool {
 	if (m.why != fits) != (o.why != fits) {
 		return m.why != fits
 	}
@@ -129,8 +129,8 @@ func (t *turn) worse(m, o, x *member) bool {
 	if m.reachable != o.reachable {
 		return !m.reachable
 	}
-	var space [2 * maxVoters]placement.Seat
-	if c := t.grade(t.seats(space[:0], m)).Compare(t.grade(t.seats(space[maxVoters:maxVoters], o))); c != 0 {
+	var space [2 * maxVoters]placement.Slot
+	if c := t.grade(t.slots(space[:0], m)).Compare(t.grade(t.slots(space[maxVoters:maxVoters], o))); c != 0 {
 		return c < 0
 	}
 	if m.site < 0 || o.site < 0 {
@@ -143,11 +143,11 @@ func (t *turn) worse(m, o, x *member) bool {
 }
 
 // shrink removes two voters in a row where one alone would weaken the goal.
-func (t *turn) shrink() (Decision, bool) {
+func (t *decider) shrink() (Decision, bool) {
 	var first, second *member
 	var best placement.Score
 	misfits := 0
-	var space [2 * maxVoters]placement.Seat
+	var space [2 * maxVoters]placement.Slot
 	for i := range t.members {
 		for j := range t.members[:i] {
 			m, o := &t.members[i], &t.members[j]
@@ -160,7 +160,7 @@ func (t *turn) shrink() (Decision, bool) {
 					bad++
 				}
 			}
-			if s := t.grade(t.seats(space[:0], m, o)); first == nil || bad > misfits || bad == misfits && s.Compare(best) < 0 {
+			if s := t.grade(t.slots(space[:0], m, o)); first == nil || bad > misfits || bad == misfits && s.Compare(best) < 0 {
 				first, second, best, misfits = m, o, s, bad
 			}
 		}
@@ -173,7 +173,7 @@ func (t *turn) shrink() (Decision, bool) {
 }
 
 // shortage finds a voter for one that is missing or can't stay.
-func (t *turn) shortage() (Decision, bool) {
+func (t *decider) shortage() (Decision, bool) {
 	bad := t.worstMisfit()
 	priority := Repair
 	reason := t.say("%d of %d voters", t.good, t.rule.Voters)
@@ -186,8 +186,8 @@ func (t *turn) shortage() (Decision, bool) {
 		}
 		return Decision{}, false
 	}
-	var space [maxVoters + 4]placement.Seat
-	base := t.seats(space[:0])
+	var space [maxVoters + 4]placement.Slot
+	base := t.slots(space[:0])
 	c := t.find(search{base: base, within: t.grade(base).Over, fill: t.a.set.StopAt, limit: t.a.set.Limits.Receive, near: bad})
 	switch {
 	case c.member != nil:
@@ -202,7 +202,7 @@ func (t *turn) shortage() (Decision, bool) {
 }
 
 // enterForShortage lets a copy vote, if it can without a window, or with one.
-func (t *turn) enterForShortage(x *member, base []placement.Seat, priority Priority, reason string) (Decision, bool) {
+func (t *decider) enterForShortage(x *member, base []placement.Slot, priority Priority, reason string) (Decision, bool) {
 	if !x.CaughtUp {
 		return t.wait(priority, "%s: the copy on %s is catching up", reason, t.name(x))
 	}
@@ -216,7 +216,7 @@ func (t *turn) enterForShortage(x *member, base []placement.Seat, priority Prior
 	if out != nil && t.opens(x, out) {
 		return t.window(Replace, x, out, priority, reason)
 	}
-	base = append(base, x.seat)
+	base = append(base, x.slot)
 	c := candidate{site: -1}
 	if t.size()-t.good >= 2 {
 		c = t.find(search{base: base, within: t.grade(base).Over, fill: t.a.set.StopAt, limit: t.a.set.Limits.Receive, not: x})
@@ -242,7 +242,7 @@ func (t *turn) enterForShortage(x *member, base []placement.Seat, priority Prior
 
 // givesWay returns a voter that can't stay in whose place a copy may vote, or one that is gone and should
 // go first: then the copy's vote weakens nothing.
-func (t *turn) givesWay(x *member) (out, gone *member) {
+func (t *decider) givesWay(x *member) (out, gone *member) {
 	for i := range t.members {
 		v := &t.members[i]
 		if !v.Type.votes() || v.why == fits || t.worsens([]*member{x}, []*member{v}) {
@@ -251,7 +251,7 @@ func (t *turn) givesWay(x *member) (out, gone *member) {
 		if !v.reachable && t.removable(v) {
 			return nil, v
 		}
-		if out == nil || t.domain(v.site, v.seat) == t.domain(x.site, x.seat) {
+		if out == nil || t.domain(v.site, v.slot) == t.domain(x.site, x.slot) {
 			out = v
 		}
 	}
@@ -259,7 +259,7 @@ func (t *turn) givesWay(x *member) (out, gone *member) {
 }
 
 // worstMisfit returns the voter that must be replaced first.
-func (t *turn) worstMisfit() *member {
+func (t *decider) worstMisfit() *member {
 	var bad *member
 	for i := range t.members {
 		if m := &t.members[i]; m.Type.votes() && m.why != fits && (bad == nil || m.why.priority() < bad.why.priority()) {
@@ -270,7 +270,7 @@ func (t *turn) worstMisfit() *member {
 }
 
 // drop removes voters that can't stay and need not, or can't, be replaced.
-func (t *turn) drop() (Decision, bool) {
+func (t *decider) drop() (Decision, bool) {
 	for i := range t.members {
 		m := &t.members[i]
 		if !m.Type.votes() || m.why == fits || !t.removable(m) && m.why != wrongKind {
@@ -302,7 +302,7 @@ func (t *turn) drop() (Decision, bool) {
 // no other place for one, all voters are where they should be, they are as many as the rule wants, and
 // every quorum keeps one with data. The reverse is not done: data take their time to copy, and the range
 // would be without a voter for as long.
-func (t *turn) turns(m *member) bool {
+func (t *decider) turns(m *member) bool {
 	witnesses := 1
 	for i := range t.members {
 		o := &t.members[i]
@@ -319,7 +319,7 @@ func (t *turn) turns(m *member) bool {
 }
 
 // turnWitness replaces a voter with data by a witness on its node.
-func (t *turn) turnWitness(m *member) (Decision, bool) {
+func (t *decider) turnWitness(m *member) (Decision, bool) {
 	reason := t.say("%s, and its node is the only place for a witness", t.because(m))
 	for i := range t.members {
 		if o := &t.members[i]; o.Type.votes() && o != m && (!o.acks || !o.CaughtUp) {
@@ -335,9 +335,9 @@ func (t *turn) turnWitness(m *member) (Decision, bool) {
 // waitsForCopy reports whether a copy is there that may become a voter beside those that fit. One
 // that the goal keeps from voting, a second in a zone say, is none to wait for, nor is one whose vote would
 // weaken the range while nobody gives way to it.
-func (t *turn) waitsForCopy() bool {
-	var space [maxVoters + 4]placement.Seat
-	base := t.seats(space[:0])
+func (t *decider) waitsForCopy() bool {
+	var space [maxVoters + 4]placement.Slot
+	base := t.slots(space[:0])
 	x := t.find(search{base: base, within: t.grade(base).Over, fill: t.a.set.StopAt, limit: t.a.set.Limits.Receive}).member
 	if x == nil || !t.worsens([]*member{x}, nil) {
 		return x != nil
@@ -348,7 +348,7 @@ func (t *turn) waitsForCopy() bool {
 
 // betterWithoutLost reports whether the range survives more once all lost voters are gone: two of
 // five that are lost make a quorum of three of the other three.
-func (t *turn) betterWithoutLost() bool {
+func (t *decider) betterWithoutLost() bool {
 	var lost []*member
 	for i := range t.members {
 		if m := &t.members[i]; m.Type.votes() && m.why == onLostNode {

@@ -26,7 +26,7 @@
 //  8. Non-voters are added and removed.
 //  9. Replicas leave disks that are nearly full.
 //  10. The lease goes where it is preferred.
-//  11. Leases, then replicas, move to even out load and disks.
+//  11. Leases, then replicas, move to balance load and disks.
 //
 // # Why it converges, and stays
 //

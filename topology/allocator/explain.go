@@ -63,7 +63,7 @@ func (c Change) String() string {
 
 // Explain decides a range and says why, node by node, by what Decide itself went by.
 func (a *Allocator) Explain(r *Range) Explanation {
-	var t turn
+	var t decider
 	e := Explanation{Range: r.ID, Decision: t.decide(a, &a.now, r)}
 	if t.rule == nil {
 		return e
@@ -91,7 +91,7 @@ func (a *Allocator) Explain(r *Range) Explanation {
 }
 
 // describe says what a replica is and how it is.
-func (t *turn) describe(m *member) string {
+func (t *decider) describe(m *member) string {
 	parts := []string{[...]string{"voter", "non-voter", "witness", "witness that does not vote yet"}[m.Type]}
 	if m.Node == t.r.Leaseholder {
 		parts = append(parts, "has the lease")
@@ -113,7 +113,7 @@ func (t *turn) describe(m *member) string {
 }
 
 // rejects says why a node without a replica gets none.
-func (t *turn) rejects(n int32) string {
+func (t *decider) rejects(n int32) string {
 	s := &t.a.sites[n]
 	z := &t.rule.zones[s.zone]
 	switch s.standing {
@@ -140,19 +140,19 @@ func (t *turn) rejects(n int32) string {
 	if t.l.nodes[n].receiving >= t.a.set.Limits.Receive {
 		return fmt.Sprintf("receives %d copies already", t.l.nodes[n].receiving)
 	}
-	return t.rejectsSeat(n, z)
+	return t.rejectsSlot(n, z)
 }
 
-// rejectsSeat compares what the range would be with a voter on a node with what it is.
-func (t *turn) rejectsSeat(n int32, z *zoneRule) string {
+// rejectsSlot compares what the range would be with a voter on a node with what it is.
+func (t *decider) rejectsSlot(n int32, z *zoneRule) string {
 	s := &t.a.sites[n]
 	if z.Voter == placement.NoCopy {
 		return "others of its zone are less loaded"
 	}
-	base := t.seats(nil)
+	base := t.slots(nil)
 	now := t.grade(base)
 	if t.good < t.size() {
-		if t.grade(append(base, z.seat)).Over > now.Over {
+		if t.grade(append(base, z.slot)).Over > now.Over {
 			return fmt.Sprintf("its %s holds as many of the voters as may be lost at once", t.rule.Survive)
 		}
 		return "another place is better spread, or as good and less loaded"
@@ -161,7 +161,7 @@ func (t *turn) rejectsSeat(n int32, z *zoneRule) string {
 	var out *member
 	for i := range t.members {
 		if v := &t.members[i]; v.Type.votes() && v.why == fits {
-			if score := t.grade(append(t.seats(nil, v), z.seat)); out == nil || score.Compare(best) < 0 {
+			if score := t.grade(append(t.slots(nil, v), z.slot)); out == nil || score.Compare(best) < 0 {
 				best, out = score, v
 			}
 		}

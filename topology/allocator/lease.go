@@ -4,8 +4,8 @@ import "math"
 
 // leaseRank orders the members for the lease; the lower, the better. Where the rule follows the
 // workload, nearness to that comes before the zones' order.
-func (t *turn) leaseRank(m *member) int {
-	rank := int(m.seat.Rank)
+func (t *decider) leaseRank(m *member) int {
+	rank := int(m.slot.Rank)
 	if !t.rule.FollowWorkload {
 		return rank
 	}
@@ -24,7 +24,7 @@ func (t *turn) leaseRank(m *member) int {
 
 // workload returns the zone, and the region, that most requests come from; "" if none has the share
 // that is needed.
-func (t *turn) workload() (zone, region string) {
+func (t *decider) workload() (zone, region string) {
 	total := 0.0
 	for _, q := range t.r.Requests {
 		total += q.Rate
@@ -50,13 +50,13 @@ func (t *turn) workload() (zone, region string) {
 }
 
 // mayLead reports whether a member can take the lease.
-func (t *turn) mayLead(m *member) bool {
+func (t *decider) mayLead(m *member) bool {
 	return m.Type == Voter && m.reachable && m.CaughtUp && t.a.sites[m.site].standing == usable
 }
 
 // leaseTarget returns the best member for the lease among those that ok accepts: by rank, then
 // where it weighs least. nil: none.
-func (t *turn) leaseTarget(ok func(*member) bool) *member {
+func (t *decider) leaseTarget(ok func(*member) bool) *member {
 	var best *member
 	bestRank, bestBurden := 0, 0.0
 	w := t.a.leaseWeight(t.r)
@@ -76,10 +76,10 @@ func (t *turn) leaseTarget(ok func(*member) bool) *member {
 	return best
 }
 
-func (t *turn) proven(m *member) bool { return t.a.sites[m.site].For >= t.rule.probation }
+func (t *decider) proven(m *member) bool { return t.a.sites[m.site].For >= t.rule.probation }
 
 // preferLease moves the lease to where it is preferred, once that has proved itself.
-func (t *turn) preferLease() (Decision, bool) {
+func (t *decider) preferLease() (Decision, bool) {
 	if !t.rule.ranked && !t.rule.FollowWorkload {
 		return Decision{}, false
 	}
@@ -93,7 +93,7 @@ func (t *turn) preferLease() (Decision, bool) {
 }
 
 // balanceLease moves the lease where it evens out load, among places of equal preference.
-func (t *turn) balanceLease() (Decision, bool) {
+func (t *decider) balanceLease() (Decision, bool) {
 	if t.r.LeaseFor < t.a.set.LeaseRest || !t.a.hasTurn(t.r.ID) {
 		return Decision{}, false
 	}

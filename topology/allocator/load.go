@@ -187,7 +187,7 @@ func (a *Allocator) fill(l *loads, n int32, more float64) float64 {
 
 // hasTurn reports whether a range may begin, or give up, a move for balance in this view.
 func (a *Allocator) hasTurn(r RangeID) bool {
-	x := (uint64(r) + a.turn<<32) * 0x9e3779b97f4a7c15 // splitmix64 (Steele, Lea, Flood, 2014)
+	x := (uint64(r) + a.round<<32) * 0x9e3779b97f4a7c15 // splitmix64 (Steele, Lea, Flood, 2014)
 	x = (x ^ x>>30) * 0xbf58476d1ce4e5b9
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return (x^x>>31)%uint64(a.set.Planners) == 0

@@ -40,7 +40,7 @@ func (m misfit) priority() Priority {
 type member struct {
 	Replica
 	site      int32 // -1: the view does not know its node
-	seat      placement.Seat
+	slot      placement.Slot
 	why       misfit
 	reachable bool // it answers, and is trusted
 	// acks: it answers, and what it acknowledges counts: a quarantined replica whose data are wrong
@@ -48,8 +48,8 @@ type member struct {
 	acks bool
 }
 
-// turn is the decision about one range.
-type turn struct {
+// decider holds what the decision about one range needs.
+type decider struct {
 	a       *Allocator
 	l       *loads
 	r       *Range
@@ -66,7 +66,7 @@ type turn struct {
 }
 
 // begin judges a range's replicas.
-func (t *turn) begin(a *Allocator, l *loads, r *Range) {
+func (t *decider) begin(a *Allocator, l *loads, r *Range) {
 	t.a, t.l, t.r, t.rule, t.lease = a, l, r, &a.rules[r.Rule], -1
 	t.members, t.voters, t.good, t.alive, t.ready = t.space[:0], 0, 0, 0, 0
 	for _, rep := range r.Replicas {
@@ -92,7 +92,7 @@ func (t *turn) begin(a *Allocator, l *loads, r *Range) {
 }
 
 // spareWitnesses counts witnesses that are too many: they stand in for no voter with data.
-func (t *turn) spareWitnesses() int {
+func (t *decider) spareWitnesses() int {
 	n := 0
 	for i := range t.members {
 		if m := &t.members[i]; m.Type == Witness && m.why == fits {
@@ -102,11 +102,11 @@ func (t *turn) spareWitnesses() int {
 	return max(0, n-max(1, placement.Losable(t.rule.Voters)))
 }
 
-func (t *turn) judge(rep Replica) member {
+func (t *decider) judge(rep Replica) member {
 	m := member{Replica: rep, site: -1}
 	n, ok := t.a.index[rep.Node]
 	if !ok {
-		m.seat = placement.Seat{Zone: -1 - int32(rep.Node), Region: -1 - int32(rep.Node)}
+		m.slot = placement.Slot{Zone: -1 - int32(rep.Node), Region: -1 - int32(rep.Node)}
 		if rep.Quarantined {
 			m.why = inQuarantine
 		}
@@ -114,8 +114,8 @@ func (t *turn) judge(rep Replica) member {
 	}
 	s := &t.a.sites[n]
 	z := &t.rule.zones[s.zone]
-	m.site, m.seat = n, z.seat
-	m.seat.Witness = rep.Type.witness()
+	m.site, m.slot = n, z.slot
+	m.slot.Witness = rep.Type.witness()
 	answers := s.Health == Answers && s.standing != lost
 	m.reachable = answers && !rep.Quarantined
 	m.acks = answers && (!rep.Quarantined || rep.CaughtUp)
@@ -138,7 +138,7 @@ func (t *turn) judge(rep Replica) member {
 }
 
 // zone returns what the rule says about a member's zone; nil where it says nothing.
-func (t *turn) zone(m *member) *zoneRule {
+func (t *decider) zone(m *member) *zoneRule {
 	if m.site < 0 {
 		return nil
 	}
@@ -146,7 +146,7 @@ func (t *turn) zone(m *member) *zoneRule {
 }
 
 // on returns the member on a node.
-func (t *turn) on(site int32) *member {
+func (t *decider) on(site int32) *member {
 	for i := range t.members {
 		if t.members[i].site == site {
 			return &t.members[i]
@@ -155,26 +155,26 @@ func (t *turn) on(site int32) *member {
 	return nil
 }
 
-// domain numbers the failure domain that a seat lies in, at the tier that must survive.
-func (t *turn) domain(site int32, seat placement.Seat) int32 {
+// domain numbers the failure domain that a slot lies in, at the tier that must survive.
+func (t *decider) domain(site int32, slot placement.Slot) int32 {
 	switch t.rule.Survive {
 	case topology.ZoneTier:
-		return seat.Zone
+		return slot.Zone
 	case topology.RegionTier:
-		return seat.Region
+		return slot.Region
 	default:
 		return site
 	}
 }
 
 // margin is placement.Margin of the voters once those of plus vote and those of minus do not.
-func (t *turn) margin(plus, minus []*member) int {
+func (t *decider) margin(plus, minus []*member) int {
 	var space [maxVoters + 4]placement.Vote
 	votes := space[:0]
 	for i := range t.members {
 		m := &t.members[i]
 		if (m.Type.votes() || contains(plus, m)) && !contains(minus, m) {
-			votes = append(votes, placement.Vote{Domain: t.domain(m.site, m.seat), Reachable: m.reachable})
+			votes = append(votes, placement.Vote{Domain: t.domain(m.site, m.slot), Reachable: m.reachable})
 		}
 	}
 	if len(votes) == 0 {
@@ -186,18 +186,18 @@ func (t *turn) margin(plus, minus []*member) int {
 // worsens reports whether a change of votes would make the range weaker, or let witnesses alone be
 // a quorum, or the voters of one failure domain: then no voter with data need have what is
 // acknowledged, or the loss of that domain loses it.
-func (t *turn) worsens(plus, minus []*member) bool {
+func (t *decider) worsens(plus, minus []*member) bool {
 	return placement.Weaker(t.margin(nil, nil), t.margin(plus, minus)) || t.hollow(plus, minus) && !t.hollow(nil, nil) ||
 		len(plus) > 0 && t.lone(plus, minus) && !t.lone(nil, nil) // where votes only go there may be no other way
 }
 
 // lone reports whether the voters of one failure domain would be a quorum, reachable or not.
-func (t *turn) lone(plus, minus []*member) bool {
+func (t *decider) lone(plus, minus []*member) bool {
 	var space [maxVoters + 4]int32
 	domains := space[:0]
 	for i := range t.members {
 		if m := &t.members[i]; (m.Type.votes() || contains(plus, m)) && !contains(minus, m) {
-			domains = append(domains, t.domain(m.site, m.seat))
+			domains = append(domains, t.domain(m.site, m.slot))
 		}
 	}
 	for i, d := range domains {
@@ -214,7 +214,7 @@ func (t *turn) lone(plus, minus []*member) bool {
 	return false
 }
 
-func (t *turn) hollow(plus, minus []*member) bool {
+func (t *decider) hollow(plus, minus []*member) bool {
 	voters, witnesses := 0, 0
 	for i := range t.members {
 		m := &t.members[i]
@@ -239,11 +239,11 @@ func contains(list []*member, m *member) bool {
 
 // removable reports whether a voter may go now: those left that answer and have caught up are a
 // quorum of the old configuration (REQUIRES: S19), and the range is no weaker.
-func (t *turn) removable(m *member) bool {
+func (t *decider) removable(m *member) bool {
 	return t.quorumWithout(m) && !t.worsens(nil, []*member{m})
 }
 
-func (t *turn) quorumWithout(m *member) bool {
+func (t *decider) quorumWithout(m *member) bool {
 	left := t.ready
 	if m.acks && m.CaughtUp {
 		left--
@@ -251,11 +251,11 @@ func (t *turn) quorumWithout(m *member) bool {
 	return left >= placement.Quorum(t.voters)
 }
 
-// seats returns the seats of the voters that fit, but for those that are left out.
-func (t *turn) seats(into []placement.Seat, without ...*member) []placement.Seat {
+// slots returns the slots of the voters that fit, but for those that are left out.
+func (t *decider) slots(into []placement.Slot, without ...*member) []placement.Slot {
 	for i := range t.members {
 		if m := &t.members[i]; m.Type.votes() && m.why == fits && !contains(without, m) {
-			into = append(into, m.seat)
+			into = append(into, m.slot)
 		}
 	}
 	return into
@@ -263,18 +263,18 @@ func (t *turn) seats(into []placement.Seat, without ...*member) []placement.Seat
 
 // size is how many voters the range should have: what the rule wants, as far as it can be had
 // within the goal.
-func (t *turn) size() int { return t.rule.target }
+func (t *decider) size() int { return t.rule.target }
 
-func (t *turn) grade(seats []placement.Seat) placement.Score {
-	return placement.Grade(t.rule.Survive, max(t.size(), len(seats)-(len(seats)+1)%2), seats)
+func (t *decider) grade(slots []placement.Slot) placement.Score {
+	return placement.Grade(t.rule.Survive, max(t.size(), len(slots)-(len(slots)+1)%2), slots)
 }
 
 // whole reports whether every voter is there, fits and answers: moves of choice start only then.
-func (t *turn) whole() bool {
+func (t *decider) whole() bool {
 	return t.voters == t.good && t.voters == t.alive && t.voters >= t.size()
 }
 
-func (t *turn) caughtUp() bool {
+func (t *decider) caughtUp() bool {
 	for i := range t.members {
 		if m := &t.members[i]; m.Type.votes() && m.reachable && !m.CaughtUp {
 			return false
@@ -286,7 +286,7 @@ func (t *turn) caughtUp() bool {
 // relief is by how much the imbalance falls, halved, once a member is gone, x votes (if it is not
 // nil), and the lease is where it will be then. Because that is foreseen, what is chosen by it
 // stays the choice while the lease is on its way, be it only out of the way of a window.
-func (t *turn) relief(m, x *member) float64 {
+func (t *decider) relief(m, x *member) float64 {
 	if m.site < 0 {
 		return 0
 	}
@@ -306,7 +306,7 @@ func (t *turn) relief(m, x *member) float64 {
 
 // leaseWithout returns where the lease will be once a member is gone and x votes: where it is,
 // unless that goes or another place is preferred.
-func (t *turn) leaseWithout(gone, x *member) *member {
+func (t *decider) leaseWithout(gone, x *member) *member {
 	holder := &t.members[t.lease]
 	var best *member
 	bestRank, bestBurden := 0, 0.0
@@ -328,7 +328,7 @@ func (t *turn) leaseWithout(gone, x *member) *member {
 }
 
 // say makes a reason, if one is asked for.
-func (t *turn) say(format string, args ...any) string {
+func (t *decider) say(format string, args ...any) string {
 	if t.quiet {
 		return ""
 	}
@@ -336,7 +336,7 @@ func (t *turn) say(format string, args ...any) string {
 }
 
 // name describes a member's node for reasons.
-func (t *turn) name(m *member) string {
+func (t *decider) name(m *member) string {
 	if t.quiet {
 		return ""
 	}
@@ -352,7 +352,7 @@ func (a *Allocator) name(site int32) string {
 }
 
 // because says why a misfit can't stay.
-func (t *turn) because(m *member) string {
+func (t *decider) because(m *member) string {
 	if t.quiet {
 		return ""
 	}

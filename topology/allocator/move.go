@@ -4,7 +4,7 @@ import "github.com/atolldb/atoll/topology/placement"
 
 // finish goes on with a copy that was begun for a move of choice: it votes, if the move is still
 // worth it, or goes.
-func (t *turn) finish() (Decision, bool) {
+func (t *decider) finish() (Decision, bool) {
 	if !t.whole() {
 		return Decision{}, false // what is missing comes first, and the copy may be of use then
 	}
@@ -14,7 +14,7 @@ func (t *turn) finish() (Decision, bool) {
 			continue
 		}
 		z := t.zone(x)
-		if x.why != fits || !x.reachable || z.Voter == placement.NoCopy || z.seat.Witness != x.Type.witness() || t.wants(z, nil) {
+		if x.why != fits || !x.reachable || z.Voter == placement.NoCopy || z.slot.Witness != x.Type.witness() || t.wants(z, nil) {
 			continue // see nonVoters
 		}
 		v := t.replacedBy(x)
@@ -32,11 +32,11 @@ func (t *turn) finish() (Decision, bool) {
 	return Decision{}, false
 }
 
-// replacedBy returns the voter that a copy should replace: the seats are better then, or as good
+// replacedBy returns the voter that a copy should replace: the slots are better then, or as good
 // and the disk or the load is. nil: none.
-func (t *turn) replacedBy(x *member) *member {
-	var space [2*maxVoters + 8]placement.Seat
-	now := t.grade(t.seats(space[:0]))
+func (t *decider) replacedBy(x *member) *member {
+	var space [2*maxVoters + 8]placement.Slot
+	now := t.grade(t.slots(space[:0]))
 	var out *member
 	best := now
 	burden := t.relief(x, nil) // what the copy, which is there already, would free by going
@@ -45,7 +45,7 @@ func (t *turn) replacedBy(x *member) *member {
 		if !v.Type.votes() {
 			continue
 		}
-		score := t.grade(append(t.seats(space[:0], v), x.seat))
+		score := t.grade(append(t.slots(space[:0], v), x.slot))
 		worth := t.onFullDisk(v) || t.relief(v, x) >= burden
 		c := score.Compare(best)
 		if c < 0 || c == 0 && (out == nil && worth || out != nil && t.worse(v, out, x)) {
@@ -56,7 +56,7 @@ func (t *turn) replacedBy(x *member) *member {
 }
 
 // enter lets a copy that has caught up vote in a voter's place.
-func (t *turn) enter(x, v *member) (Decision, bool) {
+func (t *decider) enter(x, v *member) (Decision, bool) {
 	reason := t.say("the copy on %s has caught up and replaces that on %s", t.name(x), t.name(v))
 	if !t.worsens([]*member{x}, nil) {
 		return t.act(Change{Kind: Promote, Node: x.Node, Priority: Load, Reason: reason})
@@ -65,12 +65,12 @@ func (t *turn) enter(x, v *member) (Decision, bool) {
 }
 
 // improve exchanges a voter where the rule can be met better.
-func (t *turn) improve() (Decision, bool) {
+func (t *decider) improve() (Decision, bool) {
 	if !t.whole() || t.voters != t.size() {
 		return Decision{}, false
 	}
-	var space, with [maxVoters + 4]placement.Seat
-	now := t.grade(t.seats(space[:0]))
+	var space, with [maxVoters + 4]placement.Slot
+	now := t.grade(t.slots(space[:0]))
 	if now.Compare(t.rule.best) <= 0 {
 		return Decision{}, false
 	}
@@ -81,7 +81,7 @@ func (t *turn) improve() (Decision, bool) {
 		if !v.Type.votes() {
 			continue
 		}
-		c := t.find(search{base: t.seats(with[:0], v), within: now.Over, fill: t.a.set.FullAt, limit: t.a.set.Limits.Receive, proven: true, near: v})
+		c := t.find(search{base: t.slots(with[:0], v), within: now.Over, fill: t.a.set.FullAt, limit: t.a.set.Limits.Receive, proven: true, near: v})
 		if c.site >= 0 && c.score.Compare(now) < 0 && (out == nil || c.score.Compare(best.score) < 0) {
 			best, out = c, v
 		}
@@ -106,12 +106,12 @@ func (t *turn) improve() (Decision, bool) {
 }
 
 // wants reports whether a zone should have a non-voter, apart from the voters that are left out.
-func (t *turn) wants(z *zoneRule, without *member) bool {
+func (t *decider) wants(z *zoneRule, without *member) bool {
 	if z.NonVoter != placement.IfNoVoter {
 		return z.NonVoter == placement.Always
 	}
 	for i := range t.members {
-		if m := &t.members[i]; m != without && m.Type == Voter && m.why == fits && m.seat.Zone == z.seat.Zone {
+		if m := &t.members[i]; m != without && m.Type == Voter && m.why == fits && m.slot.Zone == z.slot.Zone {
 			return false
 		}
 	}
@@ -119,7 +119,7 @@ func (t *turn) wants(z *zoneRule, without *member) bool {
 }
 
 // wantsNonVoter reports whether a voter's zone wants a non-voter once that is gone, and has none.
-func (t *turn) wantsNonVoter(m *member) bool {
+func (t *decider) wantsNonVoter(m *member) bool {
 	z := t.zone(m)
 	if z == nil || !t.wants(z, m) || !has(&t.a.sites[m.site], z.Attributes) {
 		return false
@@ -129,12 +129,12 @@ func (t *turn) wantsNonVoter(m *member) bool {
 
 // keeper returns the non-voter that a zone keeps: one that fits, on the node that is the least
 // burdened by it.
-func (t *turn) keeper(z *zoneRule) *member {
+func (t *decider) keeper(z *zoneRule) *member {
 	var best *member
 	relief := 0.0
 	for i := range t.members {
 		m := &t.members[i]
-		if m.Type != NonVoter || m.why != fits || m.site < 0 || m.seat.Zone != z.seat.Zone {
+		if m.Type != NonVoter || m.why != fits || m.site < 0 || m.slot.Zone != z.slot.Zone {
 			continue
 		}
 		if r := t.relief(m, nil); best == nil || m.reachable && !best.reachable || m.reachable == best.reachable && r < relief {
@@ -145,7 +145,7 @@ func (t *turn) keeper(z *zoneRule) *member {
 }
 
 // keeps reports whether the rule wants this non-voter as one.
-func (t *turn) keeps(m *member) bool {
+func (t *decider) keeps(m *member) bool {
 	z := t.zone(m)
 	if z == nil || !z.known {
 		return true // nothing is known: it stays
@@ -154,7 +154,7 @@ func (t *turn) keeps(m *member) bool {
 }
 
 // nonVoters adds and removes what does not vote.
-func (t *turn) nonVoters() (Decision, bool) {
+func (t *decider) nonVoters() (Decision, bool) {
 	for z := range t.rule.zones {
 		zr := &t.rule.zones[z]
 		if zr.NonVoter == placement.Never || !t.wants(zr, nil) || t.keeper(zr) != nil {
@@ -176,7 +176,7 @@ func (t *turn) nonVoters() (Decision, bool) {
 			continue
 		}
 		z := t.zone(m)
-		inPlace := m.why == fits && m.reachable && z.Voter != placement.NoCopy && z.seat.Witness == m.Type.witness()
+		inPlace := m.why == fits && m.reachable && z.Voter != placement.NoCopy && z.slot.Witness == m.Type.witness()
 		if inPlace && !t.whole() {
 			continue // see finish
 		}
@@ -196,7 +196,7 @@ func (t *turn) nonVoters() (Decision, bool) {
 }
 
 // fullDisk moves a replica off a disk that is nearly full.
-func (t *turn) fullDisk() (Decision, bool) {
+func (t *decider) fullDisk() (Decision, bool) {
 	if !t.whole() {
 		return Decision{}, false
 	}
@@ -210,19 +210,19 @@ func (t *turn) fullDisk() (Decision, bool) {
 				return t.add(c, FullDisk, t.say("the disk of %s is %.0f%% full, more than %.0f%%", t.name(v), 100*t.a.fill(t.l, v.site, 0), 100*t.a.set.FullAt))
 			}
 			t.isStuck("the disk of %s is %.0f%% full, and no other node may take its replica; add a node in zone %s, or enlarge the volume",
-				t.name(v), 100*t.a.fill(t.l, v.site, 0), t.a.zones[v.seat.Zone])
+				t.name(v), 100*t.a.fill(t.l, v.site, 0), t.a.zones[v.slot.Zone])
 		}
 	}
 	return Decision{}, false
 }
 
-// alternative returns the node that a member would best move to without making the seats worse: the
+// alternative returns the node that a member would best move to without making the slots worse: the
 // one with the least burden, or with a slack, the one where the move gains most, if it does at all.
-func (t *turn) alternative(v *member, limit int, slack float64) candidate {
+func (t *decider) alternative(v *member, limit int, slack float64) candidate {
 	best := candidate{site: -1}
-	var space [maxVoters + 4]placement.Seat
-	base := t.seats(space[:0], v)
-	now := t.grade(append(base, v.seat))
+	var space [maxVoters + 4]placement.Slot
+	base := t.slots(space[:0], v)
+	now := t.grade(append(base, v.slot))
 	w := t.a.replicaWeight(t.r, v.Type.witness())
 	if t.lease >= 0 && v == &t.members[t.lease] {
 		w.cpu += t.a.leaseWeight(t.r).cpu
@@ -230,8 +230,8 @@ func (t *turn) alternative(v *member, limit int, slack float64) candidate {
 	q := search{fill: t.a.set.FullAt, limit: limit, proven: true}
 	for z := range t.rule.zones {
 		zr := &t.rule.zones[z]
-		home := zr.seat.Zone == v.seat.Zone
-		if zr.pool < 0 || !home && (!v.Type.votes() || zr.Voter == placement.NoCopy || zr.seat.Witness != v.seat.Witness || t.keeper(zr) != nil) {
+		home := zr.slot.Zone == v.slot.Zone
+		if zr.pool < 0 || !home && (!v.Type.votes() || zr.Voter == placement.NoCopy || zr.slot.Witness != v.slot.Witness || t.keeper(zr) != nil) {
 			continue
 		}
 		site, limited := t.pick(zr.pool, q)
@@ -242,7 +242,7 @@ func (t *turn) alternative(v *member, limit int, slack float64) candidate {
 		if best.site >= 0 && (limited && !best.limited || limited == best.limited && burden >= best.burden) {
 			continue
 		}
-		if !home && t.grade(append(base, zr.seat)).Compare(now) > 0 {
+		if !home && t.grade(append(base, zr.slot)).Compare(now) > 0 {
 			continue
 		}
 		best = candidate{site: site, limited: limited, burden: burden, witness: v.Type.witness()}
@@ -251,7 +251,7 @@ func (t *turn) alternative(v *member, limit int, slack float64) candidate {
 }
 
 // balanceReplicas moves a replica where that evens out load and disks.
-func (t *turn) balanceReplicas() (Decision, bool) {
+func (t *decider) balanceReplicas() (Decision, bool) {
 	if !t.whole() || t.voters != t.size() || !t.caughtUp() || !t.a.hasTurn(t.r.ID) {
 		return Decision{}, false
 	}
@@ -294,19 +294,19 @@ func (t *turn) balanceReplicas() (Decision, bool) {
 // movable reports whether a move for balance may begin with a member. The leaseholder's may only
 // where the lease is preferred to where all voters of other zones are: it comes back after a move
 // inside its zone. Elsewhere the lease moves by itself and takes its load along.
-func (t *turn) movable(v *member) bool {
+func (t *decider) movable(v *member) bool {
 	if v != &t.members[t.lease] {
 		return true
 	}
 	rank := t.leaseRank(v)
 	for i := range t.members {
-		if m := &t.members[i]; m.seat.Zone != v.seat.Zone && m.Type == Voter && m.site >= 0 && t.leaseRank(m) <= rank {
+		if m := &t.members[i]; m.slot.Zone != v.slot.Zone && m.Type == Voter && m.site >= 0 && t.leaseRank(m) <= rank {
 			return false
 		}
 	}
 	return true
 }
 
-func (t *turn) onFullDisk(m *member) bool {
+func (t *decider) onFullDisk(m *member) bool {
 	return m.site >= 0 && t.a.fill(t.l, m.site, 0) > t.a.set.FullAt
 }

@@ -43,7 +43,7 @@ func (a *Allocator) Plan(ranges []Range) Plan {
 		at       int
 	}
 	var list []due
-	t := turn{quiet: true}
+	t := decider{quiet: true}
 	for i := range ranges {
 		switch d := t.decide(a, &a.now, &ranges[i]); d.Verdict {
 		case Act:

@@ -14,7 +14,7 @@ import (
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology"
 	"github.com/atolldb/atoll/topology/allocator"
-	"github.com/atolldb/atoll/topology/allocator/fleet"
+	"github.com/atolldb/atoll/topology/allocator/simulator"
 )
 
 // TestScenarios runs testdata, which specifies the allocator. Commands:
@@ -32,7 +32,7 @@ import (
 //	explain           rN
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
-		w := &world{t: t, f: fleet.New(nil, nil), named: map[string]*policies.Policy{}}
+		w := &world{t: t, f: simulator.New(nil, nil), named: map[string]*policies.Policy{}}
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			w.t = t
 			out := w.run(d)
@@ -45,7 +45,7 @@ func TestScenarios(t *testing.T) {
 // world is what a scenario acts on.
 type world struct {
 	t     *testing.T
-	f     *fleet.Fleet
+	f     *simulator.Cluster
 	named map[string]*policies.Policy
 	order []string
 	using []string // the policy of each range

@@ -40,7 +40,7 @@ type Settings struct {
 	// Planners is how many plan at a time without knowing of each other's plans, such as the
 	// leaseholders' nodes. With the same view they would all move what they have away from the same
 	// node, to the same node, and back again: so a move for balance begins, or is given up, in one
-	// of so many turns, by a hash of range and turn. Default 1.
+	// of so many rounds, by a hash of range and View.Round. Default 1.
 	Planners int
 	Limits   Limits
 }

@@ -44,7 +44,7 @@ type Allocator struct {
 	rules   []rule
 	pools   [][]int32 // the usable nodes of a zone that have some attributes; see pool
 	total   totals
-	turn    uint64
+	round   uint64
 	now     loads // as the view says; Plan works on a copy
 }
 
@@ -53,7 +53,7 @@ type rule struct {
 	*placement.Rule
 	zones     []zoneRule // by zone number
 	rooms     []placement.Room
-	target    int             // voters that find a seat within the goal, an odd number
+	target    int             // voters that find a slot within the goal, an odd number
 	best      placement.Score // of target voters
 	probation time.Duration
 	ranked    bool // leases have preferences
@@ -63,14 +63,14 @@ type rule struct {
 type zoneRule struct {
 	placement.Zone
 	known bool
-	seat  placement.Seat // of a voter here
+	slot  placement.Slot // of a voter here
 	pool  int32          // candidates; -1 without any
 }
 
 // New summarises a view. It costs n log n in nodes, and zones times rules. Faults of the view are all
 // reported at once.
 func New(v View) (*Allocator, error) {
-	a := &Allocator{set: v.Settings, turn: v.Turn, index: make(map[NodeID]int32, len(v.Nodes))}
+	a := &Allocator{set: v.Settings, round: v.Round, index: make(map[NodeID]int32, len(v.Nodes))}
 	a.set.EnsureDefaults()
 	faults := []error{a.set.Validate()}
 	for _, n := range v.Nodes {
@@ -183,15 +183,15 @@ func (a *Allocator) compileRules(in []placement.Rule) {
 		for z, name := range a.zones {
 			zr := &r.zones[z]
 			zr.Zone, zr.known = in[i].Zone(name)
-			zr.seat = placement.Seat{Zone: int32(z), Region: a.sites[members[z][0]].region, Witness: zr.Voter == placement.Witness, Rank: int32(zr.LeaseRank)}
+			zr.slot = placement.Slot{Zone: int32(z), Region: a.sites[members[z][0]].region, Witness: zr.Voter == placement.Witness, Rank: int32(zr.LeaseRank)}
 			zr.pool = a.pool(pools, int32(z), zr.Attributes, members[z])
 			r.ranked = r.ranked || zr.LeaseRank > 0
 			if zr.Voter != placement.NoCopy {
-				r.rooms = append(r.rooms, placement.Room{Seat: zr.seat, Free: a.room(members[z], zr.Attributes)})
+				r.rooms = append(r.rooms, placement.Room{Slot: zr.slot, Free: a.room(members[z], zr.Attributes)})
 			}
 		}
-		seats := placement.Spread(r.Survive, r.Voters, r.rooms)
-		r.target, r.best = len(seats), placement.Grade(r.Survive, len(seats), seats)
+		slots := placement.Spread(r.Survive, r.Voters, r.rooms)
+		r.target, r.best = len(slots), placement.Grade(r.Survive, len(slots), slots)
 		a.rules = append(a.rules, r)
 	}
 }

@@ -44,9 +44,9 @@ type View struct {
 	// Rules are what Range.Rule refers to.
 	Rules    []placement.Rule
 	Settings Settings
-	// Turn is any number that differs from one view to the next, such as a count; see
+	// Round is any number that differs from one view to the next, such as a count; see
 	// Settings.Planners.
-	Turn uint64
+	Round uint64
 }
 
 // Node is one node with its store.

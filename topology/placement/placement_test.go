@@ -58,18 +58,18 @@ func TestCommitTrips(t *testing.T) {
 	require.Equal(t, Trips{InZone: 1}, CommitTrips(at("us", "a"), at("us", "a"), voters[:1]), "one voter waits for nobody")
 }
 
-// TestSpreadAndExchangesFindTheBest compares, over random zones, Spread with every possible set of seats, and with
+// TestSpreadAndExchangesFindTheBest compares, over random zones, Spread with every possible set of slots, and with
 // what single exchanges reach from any set within the goal: the allocator makes only those.
 func TestSpreadAndExchangesFindTheBest(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for round := range 400 {
 		var rooms []Room
 		for z := range 2 + rng.IntN(4) {
-			rooms = append(rooms, Room{Seat: Seat{Zone: int32(z), Region: int32(rng.IntN(3)), Rank: int32(rng.IntN(2))}, Free: 1 + rng.IntN(2)})
+			rooms = append(rooms, Room{Slot: Slot{Zone: int32(z), Region: int32(rng.IntN(3)), Rank: int32(rng.IntN(2))}, Free: 1 + rng.IntN(2)})
 		}
 		survive, voters := topology.Tier(rng.IntN(3)), 3+2*rng.IntN(2)
 		sets := every(rooms, voters)
-		grade := func(set []int) Score { return Grade(survive, voters, seatsOf(rooms, set)) }
+		grade := func(set []int) Score { return Grade(survive, voters, slotsOf(rooms, set)) }
 		best, found := Score{}, false
 		for _, set := range sets {
 			if s := grade(set); s.Over == 0 && (!found || s.Compare(best) < 0) {
@@ -93,16 +93,16 @@ func TestSpreadAndExchangesFindTheBest(t *testing.T) {
 	}
 }
 
-func seatsOf(rooms []Room, set []int) (out []Seat) {
+func slotsOf(rooms []Room, set []int) (out []Slot) {
 	for i, n := range set {
 		for range n {
-			out = append(out, rooms[i].Seat)
+			out = append(out, rooms[i].Slot)
 		}
 	}
 	return out
 }
 
-// every returns all ways to take n seats: how many from each room.
+// every returns all ways to take n slots: how many from each room.
 func every(rooms []Room, n int) (out [][]int) {
 	if len(rooms) == 0 {
 		if n == 0 {

@@ -6,15 +6,15 @@ import (
 	"github.com/atolldb/atoll/topology"
 )
 
-// Seat is where a voter sits, in numbers: any numbering of zones and regions will do. Rank is
+// Slot is a place for a voter, in numbers: any numbering of zones and regions will do. Rank is
 // the zone's lease rank; it does not count for witnesses.
-type Seat struct {
+type Slot struct {
 	Zone, Region int32
 	Witness      bool
 	Rank         int32
 }
 
-// Score grades a set of seats; the lower, the better, field by field.
+// Score grades a set of slots; the lower, the better, field by field.
 type Score struct {
 	// Over counts voters that are too many in one failure domain, or witnesses that are too many.
 	Over int
@@ -40,13 +40,13 @@ func (s Score) Compare(o Score) int {
 // are at most 36 pairs of 9 voters.
 const tierWeight = 100
 
-// Grade scores seats under a goal, for ranges of that many voters.
+// Grade scores slots under a goal, for ranges of that many voters.
 //
 // Zones within regions are nested, so the pairs are a sum of convex functions of a laminar
-// family: a set of seats that no single exchange improves is the best there is (Murota, Discrete
+// family: a set of slots that no single exchange improves is the best there is (Murota, Discrete
 // Convex Analysis, 2003: M-natural-convexity). The allocator relies on it: it makes one exchange
 // at a time.
-func Grade(survive topology.Tier, voters int, seats []Seat) Score {
+func Grade(survive topology.Tier, voters int, slots []Slot) Score {
 	f := max(Losable(voters), 1)
 	zonePair, regionPair := tierWeight, 1
 	if survive == topology.RegionTier {
@@ -54,7 +54,7 @@ func Grade(survive topology.Tier, voters int, seats []Seat) Score {
 	}
 	var s Score
 	data := false
-	for i, a := range seats {
+	for i, a := range slots {
 		if a.Witness {
 			s.Witnesses++
 		} else {
@@ -63,8 +63,8 @@ func Grade(survive topology.Tier, voters int, seats []Seat) Score {
 			}
 			data = true
 		}
-		before := 0 // seats before this one in its failure domain
-		for _, b := range seats[:i] {
+		before := 0 // slots before this one in its failure domain
+		for _, b := range slots[:i] {
 			if a.Region == b.Region {
 				s.Shared += regionPair
 			}
@@ -83,47 +83,47 @@ func Grade(survive topology.Tier, voters int, seats []Seat) Score {
 	return s
 }
 
-// Room is a zone as Spread sees it: a seat there, and how many nodes could take one.
+// Room is a zone as Spread sees it: a slot there, and how many nodes could take one.
 type Room struct {
-	Seat
+	Slot
 	Free int
 }
 
-// Spread returns the best seats for the voters of a range: as many as fit without weakening the
+// Spread returns the best slots for the voters of a range: as many as fit without weakening the
 // goal, an odd number of at most voters. Fewer than voters means that the rooms can't hold the
 // goal; then the survivable failure is kept and voters are given up.
-func Spread(survive topology.Tier, voters int, rooms []Room) []Seat {
+func Spread(survive topology.Tier, voters int, rooms []Room) []Slot {
 	for n := voters; n > 0; n -= 2 {
-		if seats := fill(survive, n, rooms); len(seats) == n {
-			return seats
+		if slots := fill(survive, n, rooms); len(slots) == n {
+			return slots
 		}
 	}
 	return nil
 }
 
-// fill takes the best seat n times.
-func fill(survive topology.Tier, n int, rooms []Room) []Seat {
+// fill takes the best slot n times.
+func fill(survive topology.Tier, n int, rooms []Room) []Slot {
 	free := make([]int, len(rooms))
 	for i, r := range rooms {
 		free[i] = r.Free
 	}
-	seats := make([]Seat, 0, n)
-	for len(seats) < n {
+	slots := make([]Slot, 0, n)
+	for len(slots) < n {
 		best, bestScore := -1, Score{}
 		for i, r := range rooms {
 			if free[i] == 0 {
 				continue
 			}
-			s := Grade(survive, n, append(seats, r.Seat))
+			s := Grade(survive, n, append(slots, r.Slot))
 			if s.Over == 0 && (best < 0 || s.Compare(bestScore) < 0 || s == bestScore && free[i] > free[best]) {
 				best, bestScore = i, s
 			}
 		}
 		if best < 0 {
-			return seats
+			return slots
 		}
 		free[best]--
-		seats = append(seats, rooms[best].Seat)
+		slots = append(slots, rooms[best].Slot)
 	}
-	return seats
+	return slots
 }

@@ -80,7 +80,7 @@ type Planner struct {
 
 	// These belong to the goroutine that plans.
 	lastPlan time.Time
-	turn     uint64
+	round    uint64
 
 	mu       sync.RWMutex
 	health   health
@@ -131,8 +131,8 @@ func (p *Planner) plan(now time.Time, fresh bool) map[keys.RangeID]Change {
 	if !fresh || p.cfg.KeepReplicas {
 		v.Settings.ReplicaSlack = noSlack
 	}
-	p.turn++
-	v.Turn = p.turn
+	p.round++
+	v.Round = p.round
 	generations := p.rangesView(&v, rules, now, false)
 	if busy := countLoad(&v); !fresh || p.leases() <= fewLeases && !busy {
 		v.Settings.LeaseSlack = noSlack

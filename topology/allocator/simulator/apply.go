@@ -1,4 +1,4 @@
-package fleet
+package simulator
 
 import (
 	"fmt"
@@ -9,7 +9,7 @@ import (
 )
 
 // Apply carries one change out, entry by entry, and checks each.
-func (f *Fleet) Apply(r *allocator.Range, c allocator.Change) {
+func (f *Cluster) Apply(r *allocator.Range, c allocator.Change) {
 	f.Counts.Changes[c.Kind]++
 	if f.Drop != nil && f.Drop() {
 		return
@@ -35,7 +35,7 @@ func (f *Fleet) Apply(r *allocator.Range, c allocator.Change) {
 }
 
 // pair carries out two entries, between which S19's window is open.
-func (f *Fleet) pair(r *allocator.Range, c allocator.Change) {
+func (f *Cluster) pair(r *allocator.Range, c allocator.Change) {
 	first, second := func() { f.promote(r, c.Node) }, func() { f.promote(r, c.Other) }
 	switch c.Kind {
 	case allocator.Replace:
@@ -57,7 +57,7 @@ func (f *Fleet) pair(r *allocator.Range, c allocator.Change) {
 		f.fault(r, c, "the window is led from node %d, in a %s that it weakens", r.Leaseholder, tier)
 	}
 	if f.Drop != nil && f.Drop() {
-		return // whoever leads next finds the range like this
+		return // the next leaseholder finds the range like this
 	}
 	f.entry(r, c, true, second)
 	if after := f.margin(r, tier); min(after, 0) < min(before, 0) {
@@ -66,7 +66,7 @@ func (f *Fleet) pair(r *allocator.Range, c allocator.Change) {
 }
 
 // turnWitness carries out three entries on one node: for a moment the range has one voter fewer.
-func (f *Fleet) turnWitness(r *allocator.Range, c allocator.Change) {
+func (f *Cluster) turnWitness(r *allocator.Range, c allocator.Change) {
 	tier := f.Rules[r.Rule].Survive
 	for _, rep := range r.Replicas {
 		if votes(rep.Type) && rep.Node != c.Node && (!f.acks(&rep) || !rep.CaughtUp) {
@@ -77,7 +77,7 @@ func (f *Fleet) turnWitness(r *allocator.Range, c allocator.Change) {
 	f.Counts.Windows++
 	f.entry(r, c, true, func() { f.remove(r, c.Node) })
 	if f.Drop != nil && f.Drop() {
-		return // whoever leads next finds the range like this
+		return // the next leaseholder finds the range like this
 	}
 	f.add(r, c.Node, allocator.NewWitness)
 	f.on(r, c.Node).CaughtUp = true
@@ -89,7 +89,7 @@ func (f *Fleet) turnWitness(r *allocator.Range, c allocator.Change) {
 }
 
 // entry makes one configuration change.
-func (f *Fleet) entry(r *allocator.Range, c allocator.Change, window bool, do func()) {
+func (f *Cluster) entry(r *allocator.Range, c allocator.Change, window bool, do func()) {
 	tier := f.Rules[r.Rule].Survive
 	live, voters := f.liveVoters(r)
 	before, was := f.margin(r, tier), slices.Clone(r.Replicas)
@@ -121,7 +121,7 @@ func (f *Fleet) entry(r *allocator.Range, c allocator.Change, window bool, do fu
 }
 
 // hollow reports whether a quorum can be had without data.
-func (f *Fleet) hollow(replicas []allocator.Replica) bool {
+func (f *Cluster) hollow(replicas []allocator.Replica) bool {
 	data, witnesses := 0, 0
 	for _, rep := range replicas {
 		switch rep.Type {
@@ -134,7 +134,7 @@ func (f *Fleet) hollow(replicas []allocator.Replica) bool {
 	return witnesses > data // more than half
 }
 
-func (f *Fleet) removedVoter(r *allocator.Range, was []allocator.Replica) bool {
+func (f *Cluster) removedVoter(r *allocator.Range, was []allocator.Replica) bool {
 	for _, o := range was {
 		if rep := f.on(r, o.Node); votes(o.Type) && (rep == nil || !votes(rep.Type)) {
 			return true
@@ -145,7 +145,7 @@ func (f *Fleet) removedVoter(r *allocator.Range, was []allocator.Replica) bool {
 
 func votes(t allocator.ReplicaType) bool { return t == allocator.Voter || t == allocator.Witness }
 
-func (f *Fleet) on(r *allocator.Range, id allocator.NodeID) *allocator.Replica {
+func (f *Cluster) on(r *allocator.Range, id allocator.NodeID) *allocator.Replica {
 	for i := range r.Replicas {
 		if r.Replicas[i].Node == id {
 			return &r.Replicas[i]
@@ -154,7 +154,7 @@ func (f *Fleet) on(r *allocator.Range, id allocator.NodeID) *allocator.Replica {
 	return nil
 }
 
-func (f *Fleet) add(r *allocator.Range, id allocator.NodeID, t allocator.ReplicaType) {
+func (f *Cluster) add(r *allocator.Range, id allocator.NodeID, t allocator.ReplicaType) {
 	c := allocator.Change{Kind: allocator.AddNonVoter, Node: id}
 	if f.on(r, id) != nil {
 		f.fault(r, c, "there is a replica already")
@@ -172,7 +172,7 @@ func (f *Fleet) add(r *allocator.Range, id allocator.NodeID, t allocator.Replica
 	f.Counts.Bytes += bytes
 }
 
-func (f *Fleet) promote(r *allocator.Range, id allocator.NodeID) {
+func (f *Cluster) promote(r *allocator.Range, id allocator.NodeID) {
 	rep := f.on(r, id)
 	if rep == nil || votes(rep.Type) || !rep.CaughtUp {
 		f.fault(r, allocator.Change{Kind: allocator.Promote, Node: id}, "there is no non-voter that has caught up")
@@ -181,12 +181,12 @@ func (f *Fleet) promote(r *allocator.Range, id allocator.NodeID) {
 	rep.Type = map[allocator.ReplicaType]allocator.ReplicaType{allocator.NonVoter: allocator.Voter, allocator.NewWitness: allocator.Witness}[rep.Type]
 }
 
-func (f *Fleet) remove(r *allocator.Range, id allocator.NodeID) {
+func (f *Cluster) remove(r *allocator.Range, id allocator.NodeID) {
 	r.Replicas = slices.DeleteFunc(r.Replicas, func(rep allocator.Replica) bool { return rep.Node == id })
 	delete(f.copies, copyKey{r.ID, id})
 }
 
-func (f *Fleet) transferLease(r *allocator.Range, c allocator.Change) {
+func (f *Cluster) transferLease(r *allocator.Range, c allocator.Change) {
 	rep := f.on(r, c.Node)
 	if rep == nil || rep.Type != allocator.Voter || !rep.CaughtUp || rep.Quarantined || !f.answers(c.Node) {
 		f.fault(r, c, "there is no voter with data that has caught up")
@@ -202,7 +202,7 @@ func (f *Fleet) transferLease(r *allocator.Range, c allocator.Change) {
 
 // margin is by how many the voters that answer exceed a quorum after the loss of the worst
 // failure domain. It is written without placement.Margin, to check it.
-func (f *Fleet) margin(r *allocator.Range, tier topology.Tier) int {
+func (f *Cluster) margin(r *allocator.Range, tier topology.Tier) int {
 	left := map[string]int{}
 	for _, lost := range r.Replicas {
 		if !votes(lost.Type) {
@@ -225,7 +225,7 @@ func (f *Fleet) margin(r *allocator.Range, tier topology.Tier) int {
 }
 
 // weakWithout reports whether the loss of a node's failure domain would stop the range.
-func (f *Fleet) weakWithout(r *allocator.Range, id allocator.NodeID, tier topology.Tier) bool {
+func (f *Cluster) weakWithout(r *allocator.Range, id allocator.NodeID, tier topology.Tier) bool {
 	left, voters := 0, 0
 	for _, rep := range r.Replicas {
 		if votes(rep.Type) {
@@ -238,7 +238,7 @@ func (f *Fleet) weakWithout(r *allocator.Range, id allocator.NodeID, tier topolo
 	return left < voters/2+1
 }
 
-func (f *Fleet) domain(id allocator.NodeID, tier topology.Tier) string {
+func (f *Cluster) domain(id allocator.NodeID, tier topology.Tier) string {
 	n := f.Node(id)
 	switch tier {
 	case topology.ZoneTier:
@@ -250,6 +250,6 @@ func (f *Fleet) domain(id allocator.NodeID, tier topology.Tier) string {
 	}
 }
 
-func (f *Fleet) fault(r *allocator.Range, c allocator.Change, format string, args ...any) {
+func (f *Cluster) fault(r *allocator.Range, c allocator.Change, format string, args ...any) {
 	f.Faults = append(f.Faults, fmt.Sprintf("range %d %v, lease on %d: %s (%s): ", r.ID, r.Replicas, r.Leaseholder, c, c.Reason)+fmt.Sprintf(format, args...))
 }

@@ -1,11 +1,11 @@
-// Package fleet is a cluster in memory for the allocator: hundreds of nodes and a hundred
+// Package simulator is a cluster in memory for the allocator: hundreds of nodes and a hundred
 // thousand ranges, without keys, raft or a network. It carries out the allocator's changes one
 // configuration entry at a time, lets copies take as long as their bytes, lets nodes fail and
 // return, and checks every entry against SAFETY S18 and S19 by itself.
 //
 // It shows that the allocator converges and stays, and what a decision costs; it does not show
 // that the node carries changes out well. That is node/sim's.
-package fleet
+package simulator
 
 import (
 	"fmt"
@@ -16,9 +16,9 @@ import (
 	"github.com/atolldb/atoll/topology/placement"
 )
 
-// Fleet is a cluster. Nodes, Rules and Settings may be changed between ticks, nodes through its
+// Cluster is a simulated cluster. Nodes, Rules and Settings may be changed between ticks, nodes through its
 // methods. Not safe for concurrent use.
-type Fleet struct {
+type Cluster struct {
 	Nodes    []allocator.Node // by ID; what ranges cost is filled in by View
 	Ranges   []allocator.Range
 	Rules    []placement.Rule
@@ -35,7 +35,7 @@ type Fleet struct {
 	// Faults are broken rules, in words. There must be none.
 	Faults []string
 
-	turn   uint64
+	round  uint64
 	copies map[copyKey]*transfer
 	index  map[allocator.NodeID]int
 }
@@ -61,9 +61,9 @@ type transfer struct {
 	left int64
 }
 
-// New returns a fleet of nodes without ranges. Nodes that have no other health answer for long.
-func New(nodes []allocator.Node, rules []placement.Rule) *Fleet {
-	f := &Fleet{Nodes: slices.Clone(nodes), Rules: rules, copies: map[copyKey]*transfer{}}
+// New returns a cluster of nodes without ranges. Nodes that have no other health answer for long.
+func New(nodes []allocator.Node, rules []placement.Rule) *Cluster {
+	f := &Cluster{Nodes: slices.Clone(nodes), Rules: rules, copies: map[copyKey]*transfer{}}
 	for i := range f.Nodes {
 		if f.Nodes[i].For == 0 {
 			f.Nodes[i].For = 24 * time.Hour
@@ -73,7 +73,7 @@ func New(nodes []allocator.Node, rules []placement.Rule) *Fleet {
 	return f
 }
 
-func (f *Fleet) reindex() {
+func (f *Cluster) reindex() {
 	f.index = make(map[allocator.NodeID]int, len(f.Nodes))
 	for i, n := range f.Nodes {
 		f.index[n.ID] = i
@@ -81,17 +81,17 @@ func (f *Fleet) reindex() {
 }
 
 // Add lets a node join.
-func (f *Fleet) Add(n allocator.Node) {
+func (f *Cluster) Add(n allocator.Node) {
 	f.Nodes = append(f.Nodes, n)
 	f.reindex()
 }
 
 // Node returns a node, to be read or given another membership.
-func (f *Fleet) Node(id allocator.NodeID) *allocator.Node { return &f.Nodes[f.index[id]] }
+func (f *Cluster) Node(id allocator.NodeID) *allocator.Node { return &f.Nodes[f.index[id]] }
 
 // SetHealth lets a node fail or come back. What it holds has to catch up then; with its volume
 // gone, what was on its way to it is lost.
-func (f *Fleet) SetHealth(id allocator.NodeID, h allocator.Health) {
+func (f *Cluster) SetHealth(id allocator.NodeID, h allocator.Health) {
 	n := f.Node(id)
 	if n.Health == h {
 		return
@@ -107,7 +107,7 @@ func (f *Fleet) SetHealth(id allocator.NodeID, h allocator.Health) {
 }
 
 // View returns what a node would know: sums over all ranges, with copies on their way.
-func (f *Fleet) View() allocator.View {
+func (f *Cluster) View() allocator.View {
 	nodes := slices.Clone(f.Nodes)
 	for i := range nodes {
 		n := &nodes[i]
@@ -134,11 +134,11 @@ func (f *Fleet) View() allocator.View {
 		nodes[f.index[k.node]].Receiving++
 		nodes[f.index[c.from]].Sending++
 	}
-	return allocator.View{Nodes: nodes, Ranges: f.Ranges, Rules: f.Rules, Settings: f.Settings, Turn: f.turn}
+	return allocator.View{Nodes: nodes, Ranges: f.Ranges, Rules: f.Rules, Settings: f.Settings, Round: f.round}
 }
 
 // Tick lets time pass: ages grow, copies go on, leases of silent nodes move by election.
-func (f *Fleet) Tick(d time.Duration) {
+func (f *Cluster) Tick(d time.Duration) {
 	for i := range f.Nodes {
 		f.Nodes[i].For += d
 	}
@@ -153,7 +153,7 @@ func (f *Fleet) Tick(d time.Duration) {
 }
 
 // catchUp moves one replica forward, if it answers and the leaseholder does.
-func (f *Fleet) catchUp(r *allocator.Range, rep *allocator.Replica, d time.Duration) {
+func (f *Cluster) catchUp(r *allocator.Range, rep *allocator.Replica, d time.Duration) {
 	if rep.CaughtUp || r.Leaseholder == 0 || !f.answers(rep.Node) || !f.answers(r.Leaseholder) {
 		return
 	}
@@ -168,7 +168,7 @@ func (f *Fleet) catchUp(r *allocator.Range, rep *allocator.Replica, d time.Durat
 }
 
 // elect gives the lease of a silent node to a voter that has caught up, if there is a quorum.
-func (f *Fleet) elect(r *allocator.Range) {
+func (f *Cluster) elect(r *allocator.Range) {
 	if r.Leaseholder != 0 && f.answers(r.Leaseholder) {
 		return
 	}
@@ -192,15 +192,15 @@ func (f *Fleet) elect(r *allocator.Range) {
 	}
 }
 
-func (f *Fleet) answers(id allocator.NodeID) bool { return f.Node(id).Health == allocator.Answers }
+func (f *Cluster) answers(id allocator.NodeID) bool { return f.Node(id).Health == allocator.Answers }
 
 // acks reports whether a replica acknowledges entries: a quarantined one does, unless it was told not
 // to, or is gone.
-func (f *Fleet) acks(rep *allocator.Replica) bool {
+func (f *Cluster) acks(rep *allocator.Replica) bool {
 	return f.answers(rep.Node) && (!rep.Quarantined || rep.CaughtUp)
 }
 
-func (f *Fleet) liveVoters(r *allocator.Range) (live, voters int) {
+func (f *Cluster) liveVoters(r *allocator.Range) (live, voters int) {
 	for _, rep := range r.Replicas {
 		if rep.Type == allocator.Voter || rep.Type == allocator.Witness {
 			voters++
@@ -213,8 +213,8 @@ func (f *Fleet) liveVoters(r *allocator.Range) (live, voters int) {
 }
 
 // Round plans and carries the changes out. It returns what was planned.
-func (f *Fleet) Round() (allocator.Plan, error) {
-	f.turn++
+func (f *Cluster) Round() (allocator.Plan, error) {
+	f.round++
 	v := f.View()
 	a, err := allocator.New(v)
 	if err != nil {
@@ -255,7 +255,7 @@ func (f *Fleet) Round() (allocator.Plan, error) {
 }
 
 // planPerNode joins the plans that nodes make for the ranges that they lead.
-func (f *Fleet) planPerNode(a *allocator.Allocator, ranges []allocator.Range) allocator.Plan {
+func (f *Cluster) planPerNode(a *allocator.Allocator, ranges []allocator.Range) allocator.Plan {
 	led := make([][]allocator.Range, len(f.Nodes))
 	for _, r := range ranges {
 		if r.Leaseholder != 0 {
@@ -275,7 +275,7 @@ func (f *Fleet) planPerNode(a *allocator.Allocator, ranges []allocator.Range) al
 
 // Settle runs rounds, a tick each, until nothing was done and nothing was on its way for a few
 // rounds. It fails if that takes more than max.
-func (f *Fleet) Settle(tick time.Duration, max int) (rounds int, err error) {
+func (f *Cluster) Settle(tick time.Duration, max int) (rounds int, err error) {
 	// Of several planners each range has its turn now and then: with 12 times as many rounds it
 	// is missed once in 100,000.
 	quiet, enough := 0, 3
@@ -288,7 +288,7 @@ func (f *Fleet) Settle(tick time.Duration, max int) (rounds int, err error) {
 			return rounds, err
 		}
 		if len(f.Faults) > 0 {
-			return rounds, fmt.Errorf("fleet: %s", f.Faults[0])
+			return rounds, fmt.Errorf("simulator: %s", f.Faults[0])
 		}
 		f.Tick(tick)
 		if quiet++; len(p.Changes) > 0 || len(f.copies) > 0 {
@@ -298,5 +298,5 @@ func (f *Fleet) Settle(tick time.Duration, max int) (rounds int, err error) {
 			return rounds - enough, nil
 		}
 	}
-	return max, fmt.Errorf("fleet: still at work after %d rounds", max)
+	return max, fmt.Errorf("simulator: still at work after %d rounds", max)
 }

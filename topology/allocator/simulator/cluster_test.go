@@ -1,4 +1,4 @@
-package fleet_test
+package simulator_test
 
 import (
 	"flag"
@@ -12,7 +12,7 @@ import (
 	"github.com/atolldb/atoll/policies"
 	"github.com/atolldb/atoll/topology"
 	"github.com/atolldb/atoll/topology/allocator"
-	"github.com/atolldb/atoll/topology/allocator/fleet"
+	"github.com/atolldb/atoll/topology/allocator/simulator"
 	"github.com/atolldb/atoll/topology/placement"
 )
 
@@ -54,8 +54,8 @@ func rule(t testing.TB, nodes []allocator.Node, text string) placement.Rule {
 	return p.Compile(top)
 }
 
-// fill gives a fleet ranges of one voter each, at random nodes, with skewed sizes and loads.
-func fill(f *fleet.Fleet, n int, rng *rand.Rand) {
+// fill gives a cluster ranges of one voter each, at random nodes, with skewed sizes and loads.
+func fill(f *simulator.Cluster, n int, rng *rand.Rand) {
 	for i := range n {
 		at := f.Nodes[rng.IntN(len(f.Nodes))].ID
 		hot := rng.ExpFloat64()
@@ -67,8 +67,8 @@ func fill(f *fleet.Fleet, n int, rng *rand.Rand) {
 	}
 }
 
-// seat puts every range's voters on nodes of different zones, in turn: a cluster that is in order.
-func seat(f *fleet.Fleet, zones, perZone int) {
+// placeInOrder puts every range's voters on nodes of different zones, in turn: a cluster that is in order.
+func placeInOrder(f *simulator.Cluster, zones, perZone int) {
 	for i := range f.Ranges {
 		r := &f.Ranges[i]
 		r.Replicas = r.Replicas[:0]
@@ -80,7 +80,7 @@ func seat(f *fleet.Fleet, zones, perZone int) {
 	}
 }
 
-func unhurried(f *fleet.Fleet) {
+func unhurried(f *simulator.Cluster) {
 	f.Settings.Limits = allocator.Limits{Receive: 1000, Send: 1000, ReceiveMoves: 200, Leases: 1000}
 }
 
@@ -89,7 +89,7 @@ func TestConvergesAndStays(t *testing.T) {
 	for _, perNode := range []bool{false, true} {
 		t.Run(map[bool]string{false: "one plan", true: "a plan per node"}[perNode], func(t *testing.T) {
 			nodes := grid(6, 4)
-			f := fleet.New(nodes, []placement.Rule{
+			f := simulator.New(nodes, []placement.Rule{
 				rule(t, nodes, "{name: a, survive: zone}"),
 				rule(t, nodes, "{name: b, survive: zone, voters: 5, zones: {z0: {role: primary}}}"),
 				rule(t, nodes, "{name: c, survive: zone, zones: {z5: {role: read-only}}}"),
@@ -126,7 +126,7 @@ func TestConvergesAndStays(t *testing.T) {
 }
 
 // even checks that within each zone no node has much more CPU or disk in use than another.
-func even(t *testing.T, f *fleet.Fleet, slack float64) {
+func even(t *testing.T, f *simulator.Cluster, slack float64) {
 	t.Helper()
 	zones := map[string][2][]float64{}
 	for _, n := range f.View().Nodes {
@@ -146,7 +146,7 @@ func even(t *testing.T, f *fleet.Fleet, slack float64) {
 }
 
 // requireInOrder checks, without the allocator, that every range is what its rule says.
-func requireInOrder(t *testing.T, f *fleet.Fleet) {
+func requireInOrder(t *testing.T, f *simulator.Cluster) {
 	t.Helper()
 	require.Empty(t, f.Faults)
 	for i := range f.Ranges {
@@ -198,7 +198,7 @@ func requireInOrder(t *testing.T, f *fleet.Fleet) {
 // TestZoneLossAndReturn: a zone of four goes for longer than it is held, and returns.
 func TestZoneLossAndReturn(t *testing.T) {
 	nodes := grid(4, 3)
-	f := fleet.New(nodes, []placement.Rule{rule(t, nodes, "{name: a, survive: zone}"), rule(t, nodes, "{name: b, survive: zone, zones: {z0: {role: primary}}}")})
+	f := simulator.New(nodes, []placement.Rule{rule(t, nodes, "{name: a, survive: zone}"), rule(t, nodes, "{name: b, survive: zone, zones: {z0: {role: primary}}}")})
 	unhurried(f)
 	fill(f, 300, rand.New(rand.NewPCG(3, 1)))
 	_, err := f.Settle(15*time.Second, 300)
@@ -228,12 +228,12 @@ func TestZoneLossAndReturn(t *testing.T) {
 	requireInOrder(t, f)
 }
 
-// TestRandomFaults drives random fleets through random faults and policies. No entry may break a
-// rule (fleet.Faults), and once all is whole everything gets into order and stays.
+// TestRandomFaults drives random clusters through random faults and policies. No entry may break a
+// rule (Cluster.Faults), and once all is whole everything gets into order and stays.
 func TestRandomFaults(t *testing.T) {
 	run := func(t *testing.T, s uint64) {
 		rng := rand.New(rand.NewPCG(s, 7))
-		f := randomFleet(t, rng)
+		f := randomCluster(t, rng)
 		f.Drop = func() bool { return rng.IntN(20) == 0 }
 		faults := &mischief{f: f, rng: rng}
 		for range 150 {
@@ -262,7 +262,7 @@ func TestRandomFaults(t *testing.T) {
 	}
 }
 
-func randomFleet(t *testing.T, rng *rand.Rand) *fleet.Fleet {
+func randomCluster(t *testing.T, rng *rand.Rand) *simulator.Cluster {
 	nodes := grid(6, 2+rng.IntN(2))
 	texts := []string{
 		"{name: zone, survive: zone}", "{name: five, survive: zone, voters: 5}", "{name: node, survive: node, voters: 5}",
@@ -278,7 +278,7 @@ func randomFleet(t *testing.T, rng *rand.Rand) *fleet.Fleet {
 	for range 3 {
 		rules = append(rules, rule(t, nodes, texts[rng.IntN(len(texts))]))
 	}
-	f := fleet.New(nodes, rules)
+	f := simulator.New(nodes, rules)
 	f.PerNode = rng.IntN(2) == 0
 	f.CopyBytesPerSecond = 16 << 20
 	f.Settings.Limits = allocator.Limits{Receive: 8, Send: 8, ReceiveMoves: 1 + rng.IntN(4)}
@@ -295,7 +295,7 @@ func randomFleet(t *testing.T, rng *rand.Rand) *fleet.Fleet {
 // mischief makes faults that leave every range a way back: nodes that fail for good are
 // replaced by others of their zone when all heals.
 type mischief struct {
-	f    *fleet.Fleet
+	f    *simulator.Cluster
 	rng  *rand.Rand
 	gone int
 }
@@ -366,8 +366,8 @@ func (m *mischief) heal() {
 	}
 }
 
-// BenchmarkPlan measures the time of a decision: in a fleet in order, and after a node was lost. The cost
-// per range must stay what it is as fleets grow.
+// BenchmarkPlan measures the time of a decision: in a cluster in order, and after a node was lost. The cost
+// per range must stay what it is as clusters grow.
 func BenchmarkPlan(b *testing.B) {
 	for _, size := range []struct{ ranges, zones, perZone, rules int }{
 		{1000, 9, 4, 1}, {10000, 9, 12, 10}, {100000, 9, 34, 10}, {100000, 9, 34, 1000}, {100000, 30, 34, 10},
@@ -377,10 +377,10 @@ func BenchmarkPlan(b *testing.B) {
 		for i := range size.rules {
 			rules = append(rules, rule(b, nodes, fmt.Sprintf("{name: p%d, survive: zone, voters: 3}", i)))
 		}
-		f := fleet.New(nodes, rules)
+		f := simulator.New(nodes, rules)
 		unhurried(f)
 		fill(f, size.ranges, rand.New(rand.NewPCG(1, 1)))
-		seat(f, size.zones, size.perZone)
+		placeInOrder(f, size.zones, size.perZone)
 		for _, lost := range []bool{false, true} {
 			name := fmt.Sprintf("ranges=%d/nodes=%d/rules=%d/%s", size.ranges, len(nodes), size.rules, map[bool]string{false: "quiet", true: "node-lost"}[lost])
 			if lost {
@@ -405,17 +405,17 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// BenchmarkConverge measures how long a fleet takes, in rounds and in time of the allocator and the fleet
+// BenchmarkConverge measures how long a cluster takes, in rounds and in time of the allocator and the simulator
 // together, until a zone's new nodes have their part and nothing moves any more.
 func BenchmarkConverge(b *testing.B) {
 	for _, size := range []struct{ ranges, zones, perZone int }{{10000, 9, 12}, {100000, 9, 34}} {
 		b.Run(fmt.Sprintf("ranges=%d/nodes=%d", size.ranges, size.zones*size.perZone), func(b *testing.B) {
 			for range b.N {
 				nodes := grid(size.zones, size.perZone)
-				f := fleet.New(nodes, []placement.Rule{rule(b, nodes, "{name: p, survive: zone}")})
+				f := simulator.New(nodes, []placement.Rule{rule(b, nodes, "{name: p, survive: zone}")})
 				unhurried(f)
 				fill(f, size.ranges, rand.New(rand.NewPCG(1, 1)))
-				seat(f, size.zones, size.perZone)
+				placeInOrder(f, size.zones, size.perZone)
 				for i := range size.zones {
 					f.Add(node(10000+i, fmt.Sprint("r", i/3), fmt.Sprint("z", i)))
 				}
