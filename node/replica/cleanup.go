@@ -14,7 +14,7 @@ import (
 
 const (
 	// recordLife is how long the record of a silent transaction stays at least. REQUIRES: S12; a
-	// coordinator that still looks for the outcome of its commit finds it, whoever decided.
+	// coordinator that still looks for the outcome of its commit finds it, even if another node decided.
 	recordLife = kv.OutcomeTimeout + 20*time.Second
 	// intentLife is how old an intent must be before its transaction is asked about.
 	intentLife = 30 * time.Second

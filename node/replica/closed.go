@@ -8,7 +8,7 @@ import (
 )
 
 // closedTracker knows the timestamps of the writes that were evaluated and are not applied
-// yet, so that none of them lies at or below a timestamp that is promised closed (S24).
+// yet, so that none of them is at or below a timestamp that is promised closed (S24).
 type closedTracker struct {
 	mu     sync.Mutex
 	writes map[*trackedWrite]struct{}

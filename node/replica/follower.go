@@ -71,7 +71,7 @@ func (x *request) canFollow() bool {
 // at or below the closed timestamp is applied; an intent may stand for a write whose end is not known
 // here, so that only the leaseholder can tell.
 //
-// Nothing is latched. What lies at or below the closed timestamp changes only by the resolution of
+// Nothing is latched. What is at or below the closed timestamp changes only by the resolution of
 // intents, which each read sees or not as a whole; by garbage collection, which the threshold shows
 // afterwards; and where the replica itself is changed, which shows in the descriptor and the tenancy.
 func (x *request) follow() (*kv.BatchResponse, error) {

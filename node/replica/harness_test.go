@@ -407,7 +407,7 @@ func (c *client) commitWait(ts hlc.Timestamp) {
 // commit2 writes intents and a STAGING record in parallel, then commits explicitly.
 func (c *client) commit2() error {
 	if len(c.puts) == 0 {
-		// What it read may lie ahead of the clock as well: who begins after it comes after it.
+		// What it read may be ahead of the clock as well: who begins after it comes after it.
 		c.commitWait(c.txn.ReadTimestamp)
 		return c.rollback() // releases locks
 	}

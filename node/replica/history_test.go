@@ -42,7 +42,7 @@ func TestConditionOnCollectedVersion(t *testing.T) {
 			var retry *kv.RetryError
 			require.ErrorAs(t, err, &retry)
 			require.Equal(t, kv.RetryLockLost, retry.Reason)
-			require.Equal(t, "-", b.getNow("k"), "the deletion stands")
+			require.Equal(t, "-", b.getNow("k"), "the deletion remains")
 			require.NoError(t, c.rollback())
 		}
 		// Who saw the deletion itself relies on the key's being absent, which it is.
@@ -146,7 +146,7 @@ func (f slowFilter) Next(_, _ []byte) (bool, []byte, error) {
 	return true, nil, nil
 }
 
-// Whoever closes a replica closes the engine next: no request may read it then.
+// The engine is closed right after its replicas: no request may read it then.
 func TestCloseWaitsForEvaluation(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		b := newBed(t, Limits{})

@@ -33,7 +33,7 @@ func (r *Replica) OnFrozen(term uint64) {
 }
 
 // OnUnfrozen says that the range is not frozen, and reports whether it was: the caller then reports
-// the lease anew, if this node has it.
+// the lease again, if this node has it.
 func (r *Replica) OnUnfrozen() (was bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -64,7 +64,7 @@ type leaseTerm struct {
 	frozen  atomic.Int32 // how often Freeze holds the range now
 	// lockAfter, in wall nanoseconds: no lock is granted before the clock has passed it (S26).
 	lockAfter atomic.Int64
-	// over is closed at the end: whoever waits answers NotLeaseholderError.
+	// over is closed at the end: each waiting request answers NotLeaseholderError.
 	over chan struct{}
 }
 

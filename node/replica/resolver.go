@@ -14,7 +14,7 @@ import (
 )
 
 // resolution is a finished transaction whose intents and locks elsewhere are to be resolved
-// (S13). Nothing acknowledged depends on it: whoever meets an intent resolves it.
+// (S13). Nothing acknowledged depends on it: a request that meets an intent resolves it.
 type resolution struct {
 	txn     kv.TxnMeta
 	status  kv.TxnStatus
@@ -200,7 +200,7 @@ func (r *Replica) removeRecords(ctx context.Context, txns []kv.TxnMeta) error {
 		if rec == nil || !desc.Contains(m.Key) || (rec.Status != kv.TxnCommitted && rec.Status != kv.TxnAborted) {
 			continue
 		}
-		if rec.Status == kv.TxnAborted { // before the record goes: it can't be made anew (S10)
+		if rec.Status == kv.TxnAborted { // before the record goes: it can't be made again (S10)
 			t.tscache.MarkExpired(m)
 		} else {
 			t.tscache.MarkEnded(m)

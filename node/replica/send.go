@@ -15,7 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/replica/eval"
 )
 
-// maxAttempts bounds how often a batch is evaluated anew after waiting. Every attempt but the
+// maxAttempts bounds how often a batch is evaluated again after waiting. Every attempt but the
 // first follows a wait, so that no honest batch gets there.
 const maxAttempts = 10_000
 
@@ -274,7 +274,7 @@ func (x *request) threshold() error {
 	return x.below(x.r.GCThreshold())
 }
 
-// below refuses the read if it lies at or below a GC threshold.
+// below refuses the read if it is at or below a GC threshold.
 func (x *request) below(gc hlc.Timestamp) error {
 	if !gc.IsEmpty() && x.readTimestamp().LessEq(gc) && !planted.On(planted.NoThreshold) {
 		return &kv.BelowGCThresholdError{Timestamp: x.readTimestamp(), Threshold: gc}

@@ -69,7 +69,7 @@ func (r *localReplica) MergeApplied(merge raftcmd.MergeTrigger, gc hlc.Timestamp
 // dropMerged removes what is left of a replica whose range was merged away: its raft group, log and
 // record. Its keys belong to the left side.
 func (s *Store) dropMerged(r *localReplica) {
-	// REQUIRES: S16, S20. No log goes before the merge is durable: the left side's log, applied anew
+	// REQUIRES: S16, S20. No log goes before the merge is durable: the left side's log, applied again
 	// after a crash, would find no right side.
 	if err := s.state.Flush(); err != nil {
 		return // the engine has told the process

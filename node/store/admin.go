@@ -188,7 +188,7 @@ func sendOne[T kv.Response](ctx context.Context, snd kv.Sender, req kv.Request) 
 	return zero, fmt.Errorf("store: unexpected answer to %T", req)
 }
 
-// waitOut waits until a write's timestamp has passed (S1): after a lease moved it lies ahead,
+// waitOut waits until a write's timestamp has passed (S1): after a lease moved it is ahead,
 // and the next read, at the clock's time, would not see it.
 func waitOut(ctx context.Context, ts hlc.Timestamp) {
 	d := min(time.Until(ts.Time())+time.Microsecond, maxWaitOut)

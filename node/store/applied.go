@@ -20,7 +20,7 @@ func (r *localReplica) SplitApplied(split raftcmd.SplitTrigger, term uint64, _ h
 		return
 	}
 	leads := false
-	if g := r.group.Load(); g != nil { // else the log is applied anew while the replica starts
+	if g := r.group.Load(); g != nil { // else the log is applied again while the replica starts
 		_, leads = g.Leading()
 	}
 	r.s.noteSplit(split.Left.RangeID, &split.Right) // before the left side shows its new bounds

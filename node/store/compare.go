@@ -22,7 +22,7 @@ import (
 
 // Replicas are compared regularly (SAFETY S23). The leaseholder puts a command into the log, at
 // which every replica takes a snapshot of its state engine; each reads the replicated part of it,
-// slowly, and the leaseholder collects the digests. Whoever differs from what a majority of the
+// slowly, and the leaseholder collects the digests. A replica that differs from what a majority of the
 // voters agrees on, twice, is quarantined.
 
 const (

@@ -30,7 +30,7 @@ type Config struct {
 	Support   raftnet.Support
 	Clock     *hlc.Clock
 	Directory *cluster.Directory
-	// Plan is set on a founding member: the store makes the first ranges from it, once.
+	// Plan is set on a node that bootstraps the cluster: the store makes the first ranges from it, once.
 	Plan *cluster.Plan
 	// Turns bounds how many large reads are evaluated at once; nil: all are.
 	Turns *cores.Cores
@@ -87,7 +87,7 @@ type Config struct {
 	// AwaitRules: the placement rules come later, by SetRules, and until then the allocator plans
 	// nothing. A node that has started would else move what a policy had put elsewhere.
 	AwaitRules bool
-	// KeepReplicas keeps replicas from being moved only to even out nodes.
+	// KeepReplicas keeps replicas from being moved only to balance nodes.
 	KeepReplicas bool
 	// ClosedLag is how far behind the clock timestamps are closed, where no policy says follower_reads.
 	// Default 3 s.
@@ -95,7 +95,7 @@ type Config struct {
 	// DeadAfter is how long a node must be silent, while others of its zone answer, until its
 	// replicas are replaced. Default 60 s.
 	DeadAfter time.Duration
-	// ZoneDeadAfter is how long all nodes of a zone must be silent until their replicas are made anew in
+	// ZoneDeadAfter is how long all nodes of a zone must be silent until their replicas are re-replicated in
 	// other zones, where the rules allow that; at least DeadAfter. Default 30 minutes.
 	ZoneDeadAfter time.Duration
 	// VolumeGoneAfter is how long after an empty node took a silent node's address the silent one's

@@ -67,7 +67,7 @@ func (s *Store) finishSoon(r *localReplica, now time.Time, commands int64) {
 
 // finishTxns finishes the transactions whose coordinators died and left intents or records in a range
 // (S13). left says that some are there still, those of living transactions included. After a failure the
-// rest waits for the next search: whoever meets an intent there asks by himself.
+// rest waits for the next search: a request that meets an intent there resolves it.
 func (s *Store) finishTxns(ctx context.Context, r *localReplica) (left bool, err error) {
 	d, rr := r.desc(), r.replica.Load()
 	for _, kind := range []struct {

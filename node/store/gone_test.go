@@ -258,7 +258,7 @@ func TestMissingMetaRecordIsNoMerge(t *testing.T) {
 		time.Sleep(time.Minute) // nobody has anything to write to meta any more
 		_, err := sendOne[*kv.PutResponse](t.Context(), l.sender, &kv.PutRequest{Key: keys.Meta(tkey(5)), Delete: true})
 		require.NoError(t, err)
-		time.Sleep(time.Second) // the write may lie ahead of the clock
+		time.Sleep(time.Second) // the write may be ahead of the clock
 		err = behind.store.checkMembership(t.Context(), r)
 		time.Sleep(time.Minute) // it asks by itself, too
 		require.False(t, r.isClosed(), "it has removed itself")

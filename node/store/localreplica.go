@@ -272,7 +272,7 @@ func (r *localReplica) leads() (uint64, bool) {
 	return l.Term, l.Valid
 }
 
-// hasLeader reports whether this replica follows a leader. One that took entries from whoever won the
+// hasLeader reports whether this replica follows a leader. One that took entries from the winner of the
 // election for which it stood itself stays a candidate to raft, and goes on naming that leader when
 // nobody speaks to it any more: it may have been removed.
 func (r *localReplica) hasLeader() bool {

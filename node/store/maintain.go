@@ -240,7 +240,7 @@ func (s *Store) jobs(r *localReplica, now time.Time, planned map[keys.RangeID]re
 		r.work.ledTerm = term
 		r.members.lastEnsure = now
 		r.merges.coldSince = time.Time{} // what it served before is not known
-		r.meta.generation.Store(0)       // whoever led before may have left the record behind
+		r.meta.generation.Store(0)       // the previous leaseholder may have left the record behind
 	}
 	if r.meta.generation.Load() < d.Generation || !r.followed(d) {
 		jobs = append(jobs, job{"meta record", s.fixMeta})

@@ -165,7 +165,7 @@ func mergeable(l, r *kv.RangeDescriptor) error {
 }
 
 // run makes the merge, or leaves the right side unfrozen. Where it can't, because a lease or an answer
-// was lost, whoever leads the right side does it (resolveFreeze).
+// was lost, the right side's leaseholder does it (resolveFreeze).
 func (m *merge) run(ctx context.Context) (*kv.RangeDescriptor, error) {
 	if err := m.allFollow(); err != nil {
 		return nil, err
@@ -483,7 +483,7 @@ func (s *Store) resolveFreeze(ctx context.Context, r *localReplica) error {
 	return proposeError(s.unfreeze(ctx, r, f.Attempt))
 }
 
-// AbandonMerge implements replica.Admin. Whoever leads the left side in a later term than the merge was
+// AbandonMerge implements replica.Admin. A leader of the left side in a later term than the merge was
 // proposed in has applied it, or it never will be (S5); in the same term the admin lock says so. The
 // generation is raised all the same: no command of the attempt fits the range from there on.
 func (s *Store) AbandonMerge(ctx context.Context, rr *replica.Replica, req *kv.AbandonMergeRequest) (*kv.AbandonMergeResponse, error) {

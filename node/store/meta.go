@@ -103,7 +103,7 @@ func (s *Store) dropInnerMeta(ctx context.Context, desc *kv.RangeDescriptor) err
 		}
 		if _, err := sendOne[*kv.PutResponse](ctx, &s.sender, &kv.PutRequest{Key: row.Key, Delete: true,
 			Cond: kv.Condition{Check: true, Seen: row.Version}}); err != nil {
-			return err // it was changed meanwhile: whoever did has newer news, and the next try sees
+			return err // it was changed meanwhile: the other writer has newer news, which the next try sees
 		}
 	}
 	return nil
@@ -212,7 +212,7 @@ type metaQueue struct {
 }
 
 // followed reports whether the descriptor names what the raft configuration names. Both are
-// compared anew only when one of them is another than when they agreed last.
+// compared again only when one of them has changed since they last agreed.
 func (r *localReplica) followed(d *kv.RangeDescriptor) bool {
 	st := r.group.Load().State()
 	if r.meta.agreedDesc == d && r.meta.agreedConfig == st.ConfigIndex {

@@ -27,12 +27,12 @@ func (p *pacer) pass(n int, now time.Time) time.Duration {
 	return p.next.Sub(now)
 }
 
-// leastPause is below what a wait is put off: the next one is longer.
-const leastPause = 10 * time.Millisecond
+// Waits up to minPause are skipped. The debt carries over to the next call.
+const minPause = 10 * time.Millisecond
 
 // snapshotSent paces outgoing snapshots.
 func (s *Store) snapshotSent(n int) {
-	if wait := s.out.pass(n, time.Now()); wait > leastPause {
+	if wait := s.out.pass(n, time.Now()); wait > minPause {
 		s.sleep(wait)
 	}
 }
@@ -40,7 +40,7 @@ func (s *Store) snapshotSent(n int) {
 // snapshotReceived paces incoming ones: many nodes may copy to one, each within its own rate. A chunk
 // that waits is answered later, and its sender sends no other one meanwhile.
 func (s *Store) snapshotReceived(n int) {
-	if wait := s.in.pass(n, time.Now()); wait > leastPause {
+	if wait := s.in.pass(n, time.Now()); wait > minPause {
 		s.sleep(wait)
 	}
 }

@@ -193,14 +193,14 @@ func TestReadOnlyZoneFollows(t *testing.T) {
 		c.setRules(m)
 		c.obeyed(time.Minute, m)
 		require.Regexp(t, `a voter now is the replica on node 4: .*\n(.*\n)*.*a non-voter now is the replica on node 3: `, d.since(n, near))
-		require.NotContains(t, d.since(n, near), "was removed", "nothing is copied anew")
+		require.NotContains(t, d.since(n, near), "was removed", "nothing is copied again")
 		c.follows(near, c.nodes[2])
 		n = d.len()
 		m = c.compile([]string{everywhere, readInD}, bound{10, 20, "near"})
 		c.setRules(m)
 		c.obeyed(time.Minute, m)
 		require.Regexp(t, `a voter now is the replica on node 3: .*\n(.*\n)*.*a non-voter now is the replica on node 4: `, d.since(n, near))
-		require.NotContains(t, d.since(n, near), "was removed", "nothing is copied anew")
+		require.NotContains(t, d.since(n, near), "was removed", "nothing is copied again")
 		stop()
 		c.follows(near, c.nodes[3])
 		c.still(d)
@@ -273,7 +273,7 @@ func TestNonVoterLivesOn(t *testing.T) {
 		require.NoError(t, client.splitAt(t.Context(), tkey(17)))
 		c.follows(c.rangeAt(tkey(17)), reader)
 
-		// An election: it does not stand, and follows whoever leads.
+		// An election: it does not campaign, and follows the winner.
 		l := c.leaseholder(near)
 		l.kill()
 		require.NotEqual(t, reader, c.leaseholder(near))

@@ -61,7 +61,7 @@ func (s *Store) describe(r *localReplica) (recovery.Replica, error) {
 	if d != nil {
 		v.HasData, v.Start, v.End = true, recovery.Key(d.Start.Clone()), recovery.Key(d.End.Clone())
 		v.Generation, v.NextReplica = d.Generation, d.NextReplicaID
-		// Writes that were acknowledged after a merge may lie in the keys that it took in.
+		// Writes that were acknowledged after a merge may be in the keys that it took in.
 		if m, err := g.ProvenMerge(); err != nil {
 			return v, err
 		} else if m != nil {

@@ -24,7 +24,7 @@ func (s *Store) RefreshMeta() {
 }
 
 // SettleMeta writes the meta record of a range that was recovered here, and removes those of ranges
-// that end within it: they tell of splits that nothing is left of. Whoever leads a range knows that no
+// that end within it: they tell of splits that nothing is left of. A range's leaseholder knows that no
 // other one ends inside.
 func (s *Store) SettleMeta(ctx context.Context, id keys.RangeID) error {
 	r := s.get(id)

@@ -129,7 +129,7 @@ func TestRecoveryGoesOnAfterACrash(t *testing.T) {
 		gone.RangeID, gone.End = 99, tkey(10)
 		_, err = n.sender.Send(t.Context(), &kv.BatchRequest{Requests: []kv.Request{&kv.PutRequest{Key: keys.Meta(gone.End), Value: kv.EncodeRangeDescriptor(nil, &gone)}}})
 		require.NoError(t, err)
-		time.Sleep(time.Second) // virtual: the write may lie ahead of the clock
+		time.Sleep(time.Second) // virtual: the write may be ahead of the clock
 		d, err := n.store.lookup(t.Context(), tkey(5))
 		require.NoError(t, err)
 		require.Equal(t, keys.RangeID(99), d.RangeID)

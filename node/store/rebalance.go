@@ -121,7 +121,7 @@ func (s *Store) cores() float64 { return math.Float64frombits(s.cpu.Load()) }
 
 // placementJobs are what the allocator planned, and a split where the rule ends that a range follows.
 // What is urgent does not wait for the split, which needs other ranges. The rest comes after it, and
-// is planned anew if it was made: a copy of the whole range would be one of too much. While the disk
+// is planned again if it was made: a copy of the whole range would be one of too much. While the disk
 // is nearly full there is no split. Changes go on: they write a few records here, and the allocator
 // makes copies only on disks with space, which is what helps.
 func (s *Store) placementJobs(r *localReplica, d *kv.RangeDescriptor, planned map[keys.RangeID]rebalance.Change) []job {
@@ -133,7 +133,7 @@ func (s *Store) placementJobs(r *localReplica, d *kv.RangeDescriptor, planned ma
 	if !ok {
 		return jobs
 	}
-	delete(planned, r.rangeID) // once; what fails is planned anew
+	delete(planned, r.rangeID) // once; what fails is planned again
 	change := job{p.Kind.String(), s.carryOut(p)}
 	if p.Priority <= allocator.Leave {
 		return append([]job{change}, jobs...)
@@ -165,7 +165,7 @@ func (s *Store) carryOutKind(ctx context.Context, r *localReplica, c rebalance.C
 	return s.repair(ctx, r, c.Generation, c.Reason, steps)
 }
 
-// repair makes replica changes, each right after the one before: S19's window lies between two.
+// repair makes replica changes, each right after the one before: S19's window is between two.
 func (s *Store) repair(ctx context.Context, r *localReplica, generation int64, why string, steps []rebalance.Step) error {
 	for _, st := range steps {
 		d, err := s.changeReplicas(ctx, r.replica.Load(), &kv.AdminChangeReplicasRequest{Generation: generation, Kind: st.Kind, Node: st.Node}, why)

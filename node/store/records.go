@@ -11,10 +11,10 @@ import (
 
 // Local records of the log engine. Values begin with recordVersion.
 const (
-	replicaPrefix   = "r/r/" // + range: replica ID, state
-	tombstonePrefix = "r/t/" // + range: the lowest replica ID that may be made here
-	foundedKey      = "r/founded"
-	metaDescKey     = "r/meta" // the meta range's descriptor as it is known here (S29)
+	replicaPrefix   = "r/r/"      // + range: replica ID, state
+	tombstonePrefix = "r/t/"      // + range: the lowest replica ID that may be made here
+	bootstrappedKey = "r/founded" // set once bootstrap is done; stores on disk have this name
+	metaDescKey     = "r/meta"    // the meta range's descriptor as it is known here (S29)
 
 	recordVersion = 1
 )

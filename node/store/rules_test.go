@@ -171,7 +171,7 @@ func TestNothingMovesWhenAZoneIsRenamed(t *testing.T) {
 	})
 }
 
-// Until the rules are known nothing is placed anew, after a restart neither.
+// Until the rules are known no replica moves, not even after a restart.
 func TestNothingMovesUntilTheRulesAreKnown(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -59,7 +59,7 @@ func TestSavepointRollbackUnlocks(t *testing.T) {
 }
 
 // A write that went out as an intent takes the place of the lock that its transaction had on the row. Once the
-// write is taken back, whoever meets the intent must not free the row with it.
+// write is taken back, a request that meets the intent must not free the row with it.
 func TestRolledBackIntentsStayLocked(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -161,7 +161,7 @@ func (s *Store) recorded(desc *kv.RangeDescriptor) (kv.ReplicaDescriptor, bool, 
 
 // dropRight removes what a split has written of a right side whose replica is no longer on this node, or is a later one,
 // which has no part in what the range did before. REQUIRES: the pending split goes in the same flush. Were it there
-// after a crash, this would be done again, to the data of whoever has the keys by then.
+// after a crash, this would be done again, to the data of the keys' next owner.
 func (s *Store) dropRight(left keys.RangeID, right *kv.RangeDescriptor) error {
 	if err := group.ClearData(s.state, right.RangeID, group.DataSpans(right.Start, right.End)...); err != nil {
 		return err
@@ -261,7 +261,7 @@ func (s *Store) startOrder(recs []replicaRecord) error {
 	slices.SortFunc(held, func(a, b *kv.RangeDescriptor) int { return cmp.Compare(string(a.Start), string(b.Start)) })
 	for i := 1; i < len(held); i++ {
 		if a, b := held[i-1], held[i]; b.Start.Less(a.End) {
-			return fmt.Errorf("store: replicas of %s and %s both hold keys from %s on here (SAFETY S20): the store is damaged; empty it and let the node join anew", a, b, b.Start.Pretty())
+			return fmt.Errorf("store: replicas of %s and %s both hold keys from %s on here (SAFETY S20): the store is damaged; empty it and let the node join again", a, b, b.Start.Pretty())
 		}
 	}
 	slices.SortStableFunc(recs, func(a, b replicaRecord) int { return cmp.Compare(turn[a.rangeID], turn[b.rangeID]) })

@@ -112,7 +112,7 @@ func TestEmptyReplicaTakesWhatASplitWrites(t *testing.T) {
 
 // The same, where the split is applied at the very moment at which the replica is made, or is to be removed and stays
 // because it has voted. It goes on from what the split has written only once that is durable, and the split is no
-// longer pending then: after a crash, whoever has the keys by then would lose them (S20).
+// longer pending then: after a crash, the next owner of the keys would lose them (S20).
 func TestSplitWhileAnEmptyReplicaStarts(t *testing.T) {
 	t.Parallel()
 	for name, start := range map[string]func(f *testNode, id keys.RangeID, replica keys.ReplicaID, meanwhile func(func())){
@@ -224,7 +224,7 @@ func TestSnapshotWhileAnEmptyReplicaIsRemoved(t *testing.T) {
 }
 
 // A node may have no replica of the right side any more. It forgets the split together with the data: were it
-// remembered after a crash, the node would delete the data of whoever has the keys by then (S16, S20).
+// remembered after a crash, the node would delete the data of the keys' next owner (S16, S20).
 func TestSplitWithoutAReplicaIsForgotten(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -91,7 +91,7 @@ func (l *lateSender) Send(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchRe
 	return (*s).Send(ctx, ba)
 }
 
-// Open starts every replica that the local records name. Call Start when the sender stands.
+// Open starts every replica that the local records name. Call Start once the sender exists.
 func Open(cfg Config) (*Store, error) {
 	cfg.ensureDefaults()
 	if err := cfg.validate(); err != nil {
@@ -132,7 +132,7 @@ func Open(cfg Config) (*Store, error) {
 func (s *Store) recover() error {
 	s.structure.Lock() // the first replicas may apply splits and merges before the last one has started
 	defer s.structure.Unlock()
-	if err := s.found(); err != nil {
+	if err := s.bootstrap(); err != nil {
 		return err
 	}
 	recs, err := listRecords(s.log)
@@ -180,7 +180,7 @@ func (s *Store) recover() error {
 }
 
 // removeOrphans deletes logs without a record (S16). State without a record can't be told
-// from the data of a neighbour by its keys; a replica that is made anew clears its span (clearOrphan).
+// from the data of a neighbour by its keys; a new replica clears its span (clearOrphan).
 func (s *Store) removeOrphans(recs []replicaRecord) error {
 	live := map[storage.ReplicaLog]bool{}
 	for _, r := range recs {
@@ -202,12 +202,12 @@ func (s *Store) removeOrphans(recs []replicaRecord) error {
 	return nil
 }
 
-// found makes the first ranges of a new cluster (S28): byte for byte the same on each member.
-func (s *Store) found() error {
+// bootstrap makes the first ranges of a new cluster (S28): byte for byte the same on each member.
+func (s *Store) bootstrap() error {
 	if s.cfg.Plan == nil {
 		return nil
 	}
-	if _, done, err := s.log.GetLocal([]byte(foundedKey)); err != nil || done {
+	if _, done, err := s.log.GetLocal([]byte(bootstrappedKey)); err != nil || done {
 		return err
 	}
 	p := s.cfg.Plan
@@ -221,7 +221,7 @@ func (s *Store) found() error {
 	}
 	for _, d := range p.InitialData() {
 		if in, err := mvcc.Put(b, d.Key, p.Timestamp(), d.Value, false, mvcc.PutOptions{}); err != nil || in != nil {
-			return fmt.Errorf("store: founding: %s: intent %v: %w", d.Key, in, err)
+			return fmt.Errorf("store: bootstrap: %s: intent %v: %w", d.Key, in, err)
 		}
 	}
 	// A crash before the records below repeats all of this: begin from nothing.
@@ -256,7 +256,7 @@ func (s *Store) found() error {
 			return err
 		}
 		s.metaDesc.Store(&ranges[0])
-		return u.Set([]byte(foundedKey), []byte{recordVersion})
+		return u.Set([]byte(bootstrappedKey), []byte{recordVersion})
 	})
 }
 
@@ -335,7 +335,7 @@ func (s *Store) Send(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchRespons
 		return nil, s.notHere(ba)
 	}
 	if r.witness {
-		// REQUIRES: S22. Whoever may serve without a lease must not be one either.
+		// REQUIRES: S22. A witness must not serve follower reads either.
 		return nil, &kv.NotLeaseholderError{RangeID: ba.RangeID, Desc: r.desc(), Reason: "this replica is a witness: it has no data"}
 	}
 	rr := r.replica.Load()

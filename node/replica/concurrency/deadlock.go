@@ -54,7 +54,7 @@ func FindCycle(ctx context.Context, pusher, pushee *kv.TxnMeta,
 }
 
 // Victim returns the transaction of a cycle that fails: of the lowest priority, then the
-// youngest. Whoever finds the cycle chooses the same one, so that exactly one fails.
+// youngest. Each node that finds the cycle chooses the same one, so that exactly one fails.
 func Victim(cycle []kv.TxnMeta) kv.TxnMeta {
 	v := cycle[0]
 	for _, t := range cycle[1:] {

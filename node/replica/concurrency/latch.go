@@ -17,7 +17,7 @@ type Access uint8
 const (
 	// Shared latches go together (reads).
 	Shared Access = iota
-	// Exclusive latches stand alone (writes, locking reads).
+	// Exclusive latches conflict with all others (writes, locking reads).
 	Exclusive
 )
 

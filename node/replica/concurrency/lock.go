@@ -166,7 +166,7 @@ func (l *lock) mustWait(req *Request, s kv.LockStrength) (wait, upgrade bool) {
 	if req.txn != nil {
 		own = l.holderOf(req.txn.ID)
 	}
-	// Another's intent may lie under a lock: one that was taken without seeing it.
+	// Another's intent may be under a lock: one that was taken without seeing it.
 	upgrade = own != nil
 	if l.heldAgainst(req, s) != nil {
 		return true, upgrade
@@ -243,8 +243,8 @@ func (l *lock) dequeue(w *Waiter) {
 	}
 }
 
-// advance wakes whoever can go on now: the reads that nothing blocks, and of the queue the
-// first, with a claim, or all the shared ones at its head. Who only wants the row to stay is passed over.
+// advance wakes the requests that can go on now: the reads that nothing blocks, and of the queue the
+// first, with a claim, or all the shared ones at its head. A request that only wants the row to stay is passed over.
 func (l *lock) advance() {
 	if len(l.readers) > 0 {
 		rest := l.readers[:0]

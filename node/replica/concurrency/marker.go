@@ -82,7 +82,7 @@ func (m *markers) rotate() {
 //
 //   - A late heartbeat makes no record, and a late commit that needs one, or locks, fails: the marks see to
 //     that (Fate.MayBeEnded). Other commits rest on nothing that others could have taken away (eval.onePhase).
-//   - Whoever pushes such a transaction finds that it has expired.
+//   - A pusher of such a transaction finds that it has expired.
 //   - The clock has passed its commit, so its locks can be taken over at once (S1).
 func (c *TSCache) ForgetOld(now time.Time, life time.Duration) int {
 	m := &c.markers

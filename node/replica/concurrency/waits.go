@@ -8,7 +8,7 @@ import (
 	"github.com/atolldb/atoll/node/kv"
 )
 
-// Blocker is a transaction that stands in a request's way.
+// Blocker is a transaction that blocks a request.
 type Blocker struct {
 	Txn    kv.TxnMeta
 	Key    keys.Key

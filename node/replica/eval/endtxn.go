@@ -171,7 +171,7 @@ func (e *Env) allReadsHere(end *kv.EndTxnRequest) bool {
 	return end.AllReadsHere
 }
 
-// local reports whether all of a span lies in the range.
+// local reports whether all of a span is in the range.
 func (e *Env) local(s keys.Span) bool {
 	if s.IsPoint() {
 		return e.Desc.Contains(s.Key)
@@ -335,7 +335,7 @@ func (e *Env) abort(r *kv.EndTxnRequest, rec *kv.Txn, res *Result) (kv.Response,
 	return e.finish(r, rec, kv.TxnAborted, res)
 }
 
-// finish resolves what lies here and writes, or removes, the record. A COMMITTED record
+// finish resolves what is here and writes, or removes, the record. A COMMITTED record
 // stays until every span is resolved (S11). An aborted transaction needs none, but for one
 // that was STAGING, whose recovery may be under way.
 func (e *Env) finish(r *kv.EndTxnRequest, rec *kv.Txn, status kv.TxnStatus, res *Result) (kv.Response, error) {

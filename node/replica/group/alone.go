@@ -57,7 +57,7 @@ func (g *Group) Tail() (Tail, error) {
 // lost its quorum for good.
 type Alone struct {
 	// Desc is the descriptor to come: the only replica, the next ID, the generation. Start and End
-	// bound what the range keeps of its keys. Where End lies beyond what the replica has applied, its log
+	// bound what the range keeps of its keys. Where End is beyond what the replica has applied, its log
 	// must have the merge that another one has applied, or that is certainly committed (ProvenMerge).
 	Desc kv.RangeDescriptor
 	// Absorb returns this node's replica of a range that the log takes in, as Events does. If GoAlone has
@@ -189,7 +189,7 @@ func (f *fsm) writeAlone(e *storage.StateEngine, desc *kv.RangeDescriptor, pos P
 	return e.Commit(b)
 }
 
-// givenUp returns what old holds and desc, which lies in it, does not.
+// givenUp returns what old holds and desc, which is in it, does not.
 func givenUp(old, desc *kv.RangeDescriptor) []keys.Span {
 	var out []keys.Span
 	if old.Start.Less(desc.Start) {

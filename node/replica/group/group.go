@@ -82,7 +82,7 @@ type Config struct {
 	Logger  *slog.Logger
 	// Pause, if not nil, is called before a proposal. The simulator lets time pass there.
 	Pause func()
-	// ShortLog, if not 0, is how many entries stay in the log, for whomever: the simulator wants
+	// ShortLog, if not 0, is how many entries stay in the log, whatever followers need: the simulator wants
 	// followers that need snapshots.
 	ShortLog uint64
 	// RememberIDs, if not 0, is how many command IDs the range remembers (S12). All replicas must

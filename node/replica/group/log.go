@@ -287,7 +287,7 @@ func (s *logStore) reset(p Position) error {
 // truncate removes the entries up to and including p.
 // REQUIRES: S16; the state engine has made p durable.
 func (s *logStore) truncate(p Position) error {
-	// The start is recorded first: after a crash between the two it lies inside the log,
+	// The start is recorded first: after a crash between the two it is inside the log,
 	// where it does no harm.
 	if err := s.setStart(p); err != nil {
 		return err

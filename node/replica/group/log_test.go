@@ -151,7 +151,7 @@ func TestTruncationLeavesTheLogReadable(t *testing.T) {
 		go func() { done <- s.truncate(Position{Index: 3, Term: 1}) }()
 		synctest.Wait()
 		require.Empty(t, done)
-		require.True(t, s.mu.TryLock(), "whoever reads the log would wait for the disk")
+		require.True(t, s.mu.TryLock(), "a reader of the log would wait for the disk")
 		s.mu.Unlock()
 		disk.SetStall(storage.Answering)
 		require.NoError(t, <-done)

@@ -255,7 +255,7 @@ func (m *beginMsg) clears(old *kv.RangeDescriptor, rights []*Group) []keys.Span 
 func clearedSpans(old, desc *kv.RangeDescriptor, rights []*Group) []keys.Span {
 	start, end := desc.Start, desc.End
 	if old.RangeID != 0 {
-		// Between the two may lie what the range gave up in a split that this replica never
+		// Between the two may be what the range gave up in a split that this replica never
 		// applied; no other replica here can hold it, since it would overlap this one.
 		if old.Start.Less(start) {
 			start = old.Start

@@ -169,7 +169,7 @@ func (p *proposer) run() {
 		for i, pr := range batch {
 			switch {
 			case !ok || i >= len(outs):
-				// The entry lies below an applied snapshot: it is done, but this FSM did not see it.
+				// The entry is below an applied snapshot: it is done, but this FSM did not see it.
 				pr.finish(outcome{}, fmt.Errorf("%w: the entry was applied through a snapshot", ErrAmbiguous))
 			case outs[i].rejected != "":
 				pr.finish(outs[i], fmt.Errorf("%w: %s", ErrRejected, outs[i].rejected))

@@ -117,7 +117,7 @@ func leaving(before, now []raft.Server) []raft.Server {
 }
 
 // TruncateWitness removes entries up to the given index from the front of a witness's log, as far
-// as its own state allows (S16), and returns what is left. Whoever calls it knows that no data
+// as its own state allows (S16), and returns what is left. The caller knows that no data
 // replica needs them (S22).
 func (g *Group) TruncateWitness(upTo uint64) (LogStatus, error) {
 	return g.truncate(func(_ *raft.Raft, _ *LogStatus) uint64 { return upTo })

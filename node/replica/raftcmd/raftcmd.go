@@ -83,7 +83,7 @@ type Command struct {
 	// LogicalBytes is how many bytes of data the command adds (negative: removes), an estimate
 	// that the split queue uses.
 	LogicalBytes int64
-	// Outcome is remembered with ID and handed to whoever looks the command up (S12): the
+	// Outcome is remembered with ID and handed to a retry that looks the command up (S12): the
 	// encoded response of the batch. Empty when ID is zero.
 	Outcome []byte
 }

@@ -22,7 +22,7 @@ const (
 	batchCost   = 40e-6
 	commandCost = 100e-6
 	// busyShare is the part of its cores from which on a node counts as busy. While none is, ranges
-	// are evened out by number and size: there is nothing to gain from moving load.
+	// are balanced by number and size: there is nothing to gain from moving load.
 	busyShare = 0.5
 	// splitSamples is how many keys of a busy range are tried as the place of a split.
 	splitSamples = 20

@@ -60,7 +60,7 @@ func TestSplitKeyDividesTheLoad(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		key  func(i int) int
-		low  int // the split key must lie between low and high; high 0: it is a hot spot
+		low  int // the split key must be between low and high; high 0: it is a hot spot
 		high int
 	}{
 		{"even", func(int) int { return rng.IntN(1000) }, 250, 750},

@@ -29,13 +29,13 @@ const (
 	// AskEvery is how often the other nodes are asked what they have. What is a matter of choice is
 	// begun only right after that: what was begun since would not be counted.
 	AskEvery = 10 * time.Second
-	// fewLeases is how many leases a node may have without giving any away to even them out: a
-	// lease is best left where it is, as long as there is little to even out.
+	// fewLeases is how many leases a node may have without giving any away to balance them: a
+	// lease is best left where it is, as long as there is little to balance.
 	fewLeases = 16
 	// MaxCopies is how many replicas may be on their way to, or from, a node. Their bytes are paced
 	// (store.Config.SnapshotBytesPerSecond).
 	MaxCopies = 16
-	// noSlack keeps what is in its place from moving to even out nodes.
+	// noSlack keeps what is in its place from moving to balance nodes.
 	noSlack = 1
 )
 
@@ -139,7 +139,7 @@ func (p *Planner) plan(now time.Time, fresh bool) map[keys.RangeID]Change {
 	}
 	plan, err := allocator.PlanView(v)
 	if err != nil {
-		p.cfg.Logger.Error("nothing is placed anew: the allocator refuses what it is told of the cluster", "err", err)
+		p.cfg.Logger.Error("nothing is rebalanced: the allocator refuses what it is told of the cluster", "err", err)
 		return nil
 	}
 	p.note(&plan, now)
