@@ -4,8 +4,8 @@
 // the placement Rules, which nodes answer, the Status of each, and the Load of each range. It returns at
 // most one Change for a range, and keeps a Finding for what is not as its rule wants it.
 //
-// The store carries the changes out, and checks each step itself (SAFETY S19, S22). So a plan from outdated
-// input can waste work, but it can't lose data.
+// The store carries the changes out, and checks each step itself (SAFETY S19, S22). It drops a change
+// if the range's descriptor is no longer the one that the change was planned for.
 package rebalance
 
 import (
