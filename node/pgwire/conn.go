@@ -532,16 +532,16 @@ func (c *conn) refuse(m *refused) error {
 	case 'd':
 		return nil // the tail of a COPY that failed
 	}
-	return c.statementFailed(m.err)
+	return c.endMessage(m.err)
 }
 
 // step runs a part of a statement in the extended protocol.
-func (c *conn) step(f func() error) error { return c.statementFailed(panics.Run(f)) }
+func (c *conn) step(f func() error) error { return c.endMessage(panics.Run(f)) }
 
-// statementFailed tells the client of a failure in the extended protocol; what follows is
-// skipped up to Sync. The error leaves at once, as in PostgreSQL: a client that asked for Flush sends
-// Sync only after it has read the answer. It returns an error only when the connection is over.
-func (c *conn) statementFailed(err error) error {
+// endMessage finishes a message of the extended protocol, whose outcome is err. After a failure, what
+// follows is skipped up to Sync. The error leaves at once, as in PostgreSQL: a client that asked for Flush
+// sends Sync only after it has read the answer. It returns an error only when the connection is over.
+func (c *conn) endMessage(err error) error {
 	if err != nil {
 		if errors.Is(err, errQuiet) {
 			return err

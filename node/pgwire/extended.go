@@ -287,8 +287,8 @@ func (c *conn) execute(m *pgproto3.Execute) error {
 	return nil
 }
 
-// runExecute runs an Execute and returns what says that it is complete. last says that Sync follows.
-func (c *conn) runExecute(d *deferredExecute, last bool) (answer pgproto3.BackendMessage, err error) {
+// runExecute runs an Execute and returns what says that it is complete. commitAfter says that Sync follows.
+func (c *conn) runExecute(d *deferredExecute, commitAfter bool) (answer pgproto3.BackendMessage, err error) {
 	if d.answer != nil {
 		return d.answer, nil
 	}
@@ -306,7 +306,7 @@ func (c *conn) runExecute(d *deferredExecute, last bool) (answer pgproto3.Backen
 		if w, err = newRowWriter(c, e.portal.Columns(), e.formats); err != nil {
 			return nil, err
 		}
-		suspended, tag, err = e.portal.Run(c.ctx, w, d.maxRows, last)
+		suspended, tag, err = e.portal.Run(c.ctx, w, d.maxRows, commitAfter)
 	}
 	if err != nil {
 		e.failed = ToPG(err).Code != pgerrcode.InFailedSQLTransaction // then it did not run

@@ -156,7 +156,7 @@ func (p *fakePortal) CopyDirection() frontend.CopyDirection {
 	return frontend.NoCopy
 }
 
-func (p *fakePortal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (bool, string, error) {
+func (p *fakePortal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64, commitAfter bool) (bool, string, error) {
 	switch {
 	case strings.HasPrefix(p.text, "rows"):
 		var n, sent int64
@@ -180,7 +180,7 @@ func (p *fakePortal) Run(ctx context.Context, out frontend.RowWriter, maxRows in
 	case p.text == "arg":
 		return false, "SELECT 1", out.WriteRow(p.args)
 	case p.text == "last":
-		return false, "SELECT 1", out.WriteRow([]types.Datum{types.NewBool(last)})
+		return false, "SELECT 1", out.WriteRow([]types.Datum{types.NewBool(commitAfter)})
 	case p.text == "wait":
 		p.s.e.waiting.Add(1)
 		defer p.s.e.waiting.Add(-1)

@@ -70,7 +70,7 @@ func (c *conn) endSimple(tag string, err error) error {
 }
 
 // runSimple runs one statement with text results and no row limit.
-func (c *conn) runSimple(st frontend.Statement, last bool) (tag string, err error) {
+func (c *conn) runSimple(st frontend.Statement, commitAfter bool) (tag string, err error) {
 	c.srv.metrics.statements.Inc()
 	c.stmt = st
 	c.raw.runs(true)
@@ -96,7 +96,7 @@ func (c *conn) runSimple(st frontend.Statement, last bool) (tag string, err erro
 	if err != nil {
 		return "", err
 	}
-	_, tag, err = portal.Run(c.ctx, w, 0, last)
+	_, tag, err = portal.Run(c.ctx, w, 0, commitAfter)
 	return tag, err
 }
 

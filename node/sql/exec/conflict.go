@@ -56,7 +56,7 @@ func (o *insertOp) flushConflict(rt *runtime) error {
 			if err := o.t.insertRow(rt, p, false); err != nil {
 				return err
 			}
-			o.n64++
+			o.affected++
 			if err := o.ret.add(rt, o.n.Returning, p.attrs); err != nil {
 				return err
 			}
@@ -249,7 +249,7 @@ func (o *insertOp) update(rt *runtime, p *pending, hit *entry) error {
 	if err := t.updateRow(rt, key, resp.Version, old, row); err != nil {
 		return err
 	}
-	o.n64++
+	o.affected++
 	return o.ret.add(rt, o.n.Returning, attrs)
 }
 

@@ -59,17 +59,17 @@ func (rt *runtime) each(in operator, f func(row []types.Datum) error) error {
 
 // insertOp writes its input's rows.
 type insertOp struct {
-	n    *physical.Insert
-	in   operator
-	done bool
-	t    *tableWriter
-	rows []pending
-	size int64
-	ret  returned
-	n64  int64
+	n        *physical.Insert
+	in       operator
+	done     bool
+	t        *tableWriter
+	rows     []pending
+	size     int64
+	ret      returned
+	affected int64
 }
 
-func (o *insertOp) written() int64    { return o.n64 }
+func (o *insertOp) written() int64    { return o.affected }
 func (o *insertOp) close(rt *runtime) { o.ret.rows.free(rt); o.in.close(rt) }
 
 func (o *insertOp) next(rt *runtime, _ int) (*Batch, error) {
@@ -147,7 +147,7 @@ func (o *insertOp) flush(rt *runtime) error {
 		return err
 	}
 	for i := range o.rows {
-		o.n64++
+		o.affected++
 		if err := o.ret.add(rt, o.n.Returning, o.rows[i].attrs); err != nil {
 			return err
 		}
@@ -184,14 +184,14 @@ func once(n physical.Node) bool {
 
 // updateOp changes rows.
 type updateOp struct {
-	n    *physical.Update
-	in   operator
-	done bool
-	ret  returned
-	n64  int64
+	n        *physical.Update
+	in       operator
+	done     bool
+	ret      returned
+	affected int64
 }
 
-func (o *updateOp) written() int64    { return o.n64 }
+func (o *updateOp) written() int64    { return o.affected }
 func (o *updateOp) close(rt *runtime) { o.ret.rows.free(rt); o.in.close(rt) }
 
 func (o *updateOp) next(rt *runtime, _ int) (*Batch, error) {
@@ -232,7 +232,7 @@ func (o *updateOp) run(rt *runtime) error {
 		if err := t.updateRow(rt, key, version(in, o.n.Key), t.full(old), t.full(row)); err != nil {
 			return err
 		}
-		o.n64++
+		o.affected++
 		if o.n.Returning == nil {
 			return nil
 		}
@@ -261,14 +261,14 @@ func (rt *runtime) assign(l *physical.SetList, in, row []types.Datum) error {
 
 // deleteOp removes rows.
 type deleteOp struct {
-	n    *physical.Delete
-	in   operator
-	done bool
-	ret  returned
-	n64  int64
+	n        *physical.Delete
+	in       operator
+	done     bool
+	ret      returned
+	affected int64
 }
 
-func (o *deleteOp) written() int64    { return o.n64 }
+func (o *deleteOp) written() int64    { return o.affected }
 func (o *deleteOp) close(rt *runtime) { o.ret.rows.free(rt); o.in.close(rt) }
 
 func (o *deleteOp) next(rt *runtime, _ int) (*Batch, error) {
@@ -298,7 +298,7 @@ func (o *deleteOp) run(rt *runtime) error {
 		if err := t.deleteRow(rt, key, version(in, o.n.Key), t.full(old)); err != nil {
 			return err
 		}
-		o.n64++
+		o.affected++
 		return o.ret.add(rt, o.n.Returning, in)
 	})
 }

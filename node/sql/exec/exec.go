@@ -64,7 +64,7 @@ type Context struct {
 	// NewRowID makes keys for tables without a primary key.
 	NewRowID func() int64
 	// CommitsNext says that the transaction commits right after this statement, and that the
-	// caller passes the commit's error through CommitError: then INSERT need not read keys
+	// caller passes the commit's error through DuplicateKey: then INSERT need not read keys
 	// to see that they are absent (S26's conditions find out when the write lands).
 	CommitsNext bool
 	// ReadCommitted says that locking reads of the statement see the present, each as of another time.

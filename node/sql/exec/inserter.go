@@ -68,7 +68,7 @@ func (i *Inserter) Insert(ctx context.Context, rows [][]types.Datum) error {
 		rows = rows[n:]
 		i.rt.x.Eval.Release(mark)
 	}
-	i.count = i.op.n64
+	i.count = i.op.affected
 	return nil
 }
 

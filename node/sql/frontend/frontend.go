@@ -148,10 +148,10 @@ type Portal interface {
 	// CopyDirection says whether running it is a COPY.
 	CopyDirection() CopyDirection
 	// Run sends at most maxRows rows (0: all) to out, and reports whether more may follow;
-	// then it can be called again. tag is the command tag once it is complete. last says that
+	// then it can be called again. tag is the command tag once it is complete. commitAfter says that
 	// Sync follows: an implicit transaction is then committed before Run returns, so that it
 	// can be run again inside the server after a conflict (SAFETY S14).
-	Run(ctx context.Context, out RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error)
+	Run(ctx context.Context, out RowWriter, maxRows int64, commitAfter bool) (suspended bool, tag string, err error)
 	// CopyIn runs a COPY FROM STDIN: data yields the client's CopyData payloads, then io.EOF.
 	CopyIn(ctx context.Context, data CopyReader) (tag string, err error)
 	// CopyOut runs a COPY TO STDOUT.
