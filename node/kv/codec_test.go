@@ -288,3 +288,20 @@ func BenchmarkPutBatch(b *testing.B) {
 		}
 	}
 }
+
+func BenchmarkScanReply(b *testing.B) {
+	rows := make([]KeyValue, 100)
+	for i := range rows {
+		rows[i] = KeyValue{Key: make([]byte, 20), Value: make([]byte, 100)}
+		rows[i].Version.WallNanos = 1 << 60
+	}
+	br := &BatchResponse{Responses: []Response{&ScanResponse{Rows: rows}}}
+	var buf []byte
+	b.ReportAllocs()
+	for b.Loop() {
+		buf = EncodeReply(buf[:0], br, nil)
+		if _, _, err := DecodeReply(buf); err != nil {
+			b.Fatal(err)
+		}
+	}
+}

@@ -7,18 +7,23 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/require"
+
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/storage"
-	"github.com/cockroachdb/datadriven"
-	"github.com/stretchr/testify/require"
+	"github.com/atolldb/atoll/node/wire/wiretest"
 )
 
 // TestScenarios runs the files in testdata. Each line of a "run" block is one operation,
 // with arguments name=value; timestamps are small integers. "dump" prints what is stored.
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		if path == wiretest.Path {
+			return // not a scenario: see TestFixtures
+		}
 		if strings.Contains(path, "fuzz") {
 			t.Skip()
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/wire/wiretest"
 )
 
 // The scenario files in testdata are the specification of this package. Commands:
@@ -49,6 +50,9 @@ type scenario struct {
 
 func TestScenarios(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		if path == wiretest.Path {
+			return // not a scenario: see TestFixtures
+		}
 		s := &scenario{t: t, latches: NewLatches(), guards: map[string]*LatchGuard{}, waiting: map[string]func(){},
 			locks: NewLockTable(LockLimits{Locks: 6, TxnLocks: 4, Waiters: 4}, time.Now),
 			txns:  map[string]*kv.TxnMeta{}, requests: map[string]*Request{}, waiters: map[string]*Waiter{},
