@@ -2,6 +2,7 @@ package pgwire
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -229,7 +230,7 @@ func (p *fakePortal) CopyIn(ctx context.Context, data frontend.CopyReader) (stri
 	n := 0
 	for {
 		b, err := data.ReadCopyData()
-		if err == io.EOF {
+		if errors.Is(err, io.EOF) {
 			return fmt.Sprintf("COPY %d", n), nil
 		}
 		if err != nil {

@@ -107,7 +107,7 @@ func TestClientClosesItsSendingSide(t *testing.T) {
 	for check, code := range map[time.Duration]string{10 * time.Millisecond: "08006", 0: "57P01"} {
 		e := &fakeEngine{check: check}
 		s, addr := startEngine(t, Config{}, e)
-		c := dial(t, addr, "")
+		c := dial(t, addr)
 		fe := c.Frontend()
 		fe.Send(&pgproto3.Query{String: "wait"})
 		require.NoError(t, fe.Flush())

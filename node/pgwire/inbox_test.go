@@ -75,7 +75,7 @@ func TestAnnouncedMessage(t *testing.T) {
 func TestNoMemoryForMessages(t *testing.T) {
 	b := newBudget(200_000)
 	_, addr := startEngine(t, Config{}, &fakeEngine{memory: b})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	ctx := testContext(t)
 	large := strings.Repeat(" ", 1<<20)
 	refused := func(err error) {

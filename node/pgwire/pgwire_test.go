@@ -62,8 +62,8 @@ func startEngine(t testing.TB, cfg Config, e frontend.Engine) (*Server, string) 
 	return s, l.Addr().String()
 }
 
-func dial(t testing.TB, addr, params string) *pgconn.PgConn {
-	c, err := pgconn.Connect(testContext(t), "postgres://u@"+addr+"/db?sslmode=disable"+params)
+func dial(t testing.TB, addr string) *pgconn.PgConn {
+	c, err := pgconn.Connect(testContext(t), "postgres://u@"+addr+"/db?sslmode=disable")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close(context.Background()) })
 	return c
@@ -71,7 +71,7 @@ func dial(t testing.TB, addr, params string) *pgconn.PgConn {
 
 func TestSimpleQuery(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	ctx := testContext(t)
 	res, err := c.Exec(ctx, "rows 2; rows 1").ReadAll()
 	require.NoError(t, err)
@@ -125,7 +125,7 @@ func TestExtendedQuery(t *testing.T) {
 // TestPortalSuspends fetches through a portal with a row limit.
 func TestPortalSuspends(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	nc, fe := c.Conn(), c.Frontend()
 	require.NoError(t, nc.SetDeadline(time.Now().Add(testTimeout)))
 	fe.Send(&pgproto3.Query{String: "begin"})
@@ -154,7 +154,7 @@ func TestPortalSuspends(t *testing.T) {
 // TestErrorSkipsToSync checks that nothing after a failure runs before Sync.
 func TestErrorSkipsToSync(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	fe := c.Frontend()
 	require.NoError(t, c.Conn().SetDeadline(time.Now().Add(testTimeout)))
 	for _, q := range []string{"fail", "rows 1"} {
@@ -171,7 +171,7 @@ func TestErrorSkipsToSync(t *testing.T) {
 // asyncpg and postgres.js do when they prepare a statement.
 func TestErrorNeedsNoSync(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	fe := c.Frontend()
 	require.NoError(t, c.Conn().SetDeadline(time.Now().Add(testTimeout)))
 	for _, m := range []pgproto3.FrontendMessage{&pgproto3.Bind{PreparedStatement: "missing"}, &pgproto3.Describe{ObjectType: 'S', Name: "missing"},
@@ -223,7 +223,7 @@ func readUntilReady(t testing.TB, fe *pgproto3.Frontend) string {
 
 func TestCopy(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	ctx := testContext(t)
 	tag, err := c.CopyFrom(ctx, strings.NewReader("1\n2\n3\n"), "copyin")
 	require.NoError(t, err)
@@ -241,7 +241,7 @@ func TestCopy(t *testing.T) {
 
 func TestCancel(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	mrr := c.Exec(testContext(t), "wait")
 	require.NoError(t, c.CancelRequest(testContext(t)))
 	_, err := mrr.ReadAll()
@@ -266,7 +266,7 @@ func TestNotice(t *testing.T) {
 
 func TestTooManyConnections(t *testing.T) {
 	_, addr := startServer(t, Config{MaxConnections: 1})
-	dial(t, addr, "")
+	dial(t, addr)
 	_, err := pgconn.Connect(testContext(t), "postgres://u@"+addr+"/db?sslmode=disable")
 	var pe *pgconn.PgError
 	require.ErrorAs(t, err, &pe)
@@ -283,7 +283,7 @@ func TestMissingDatabase(t *testing.T) {
 
 func TestShutdownTellsClients(t *testing.T) {
 	s, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	require.NoError(t, s.Close(testContext(t)))
 	fe := c.Frontend()
 	require.NoError(t, c.Conn().SetDeadline(time.Now().Add(testTimeout)))
@@ -304,7 +304,7 @@ func TestShutdownInterruptsStatements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s, addr := startServer(t, Config{})
-			c := dial(t, addr, "")
+			c := dial(t, addr)
 			got := make(chan error, 1)
 			go func() { got <- run(c) }()
 			for range 100 { // before, at or after the begin of the statement
@@ -367,10 +367,11 @@ func (v verifiers) Credential(_ context.Context, user, _ string, _ bool) (fronte
 }
 
 // verifier is what a role with this password has.
-func verifier(t *testing.T, password string) string {
+func verifier(t *testing.T, password string) string { //nolint:unparam // the tests log in with the password that they name here
 	client, err := scram.SHA256.NewClient("", password, "")
 	require.NoError(t, err)
-	stored := client.GetStoredCredentials(scram.KeyFactors{Salt: "0123456789abcdef", Iters: 4096})
+	stored, err := client.GetStoredCredentialsWithError(scram.KeyFactors{Salt: "0123456789abcdef", Iters: 4096})
+	require.NoError(t, err)
 	return "SCRAM-SHA-256$4096:" + b64([]byte("0123456789abcdef")) + "$" + b64(stored.StoredKey) + ":" + b64(stored.ServerKey)
 }
 
@@ -423,7 +424,7 @@ func TestGarbage(t *testing.T) {
 			require.Contains(t, string(reply), "08P01")
 		})
 	}
-	dial(t, addr, "")
+	dial(t, addr)
 	// The server closes a socket before it forgets the connection.
 	require.Eventually(t, func() bool { return s.Connections() == 1 }, testTimeout, time.Millisecond)
 }
@@ -544,7 +545,7 @@ func TestReservedConnections(t *testing.T) {
 		defer nc.Close()
 		half = append(half, nc)
 	}
-	dial(t, addr, "")
+	dial(t, addr)
 	for _, nc := range half[:20] { // the oldest make room
 		require.NoError(t, nc.SetReadDeadline(time.Now().Add(time.Minute)))
 		_, err := nc.Read(make([]byte, 1))

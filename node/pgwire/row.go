@@ -71,7 +71,7 @@ func (w *rowWriter) WriteRow(row []types.Datum) error {
 	}
 	w.c.drainNotices()
 	start := len(w.c.out)
-	out := append(w.c.out, 'D', 0, 0, 0, 0)
+	out := append(w.c.out, 'D', 0, 0, 0, 0) //nolint:gocritic // w.c.out gets the row only once it is whole
 	out = binary.BigEndian.AppendUint16(out, uint16(len(row)))
 	for i, d := range row {
 		if d.IsNull() {

@@ -51,7 +51,7 @@ func (c *conn) runString(query string) (tag string, err error) {
 
 // endSimple commits (or rolls back) the implicit transaction, then answers.
 func (c *conn) endSimple(tag string, err error) error {
-	if err == errQuiet {
+	if err == errQuiet { //nolint:errorlint // a signal of this package, which is never wrapped
 		return err
 	}
 	if serr := c.endImplicit(err != nil); err == nil {

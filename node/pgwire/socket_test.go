@@ -61,7 +61,7 @@ func TestInterruptedFlush(t *testing.T) {
 // a client that does not read. What follows it is sent.
 func TestInterruptedBetweenFlushes(t *testing.T) {
 	_, addr := startServer(t, Config{})
-	c := dial(t, addr, "")
+	c := dial(t, addr)
 	ctx := testContext(t)
 	var pe *pgconn.PgError
 	_, err := c.Exec(ctx, "interrupted").ReadAll()

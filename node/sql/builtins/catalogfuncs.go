@@ -1,6 +1,7 @@
 package builtins
 
 import (
+	"errors"
 	"strconv"
 	"strings"
 
@@ -325,7 +326,7 @@ func nameFuncs(r *registry) {
 
 // notThere says whether a lookup failed because the name means nothing.
 func notThere(err error) bool {
-	pe, ok := err.(*pgerror.Error)
+	pe, ok := errors.AsType[*pgerror.Error](err)
 	if !ok {
 		return false
 	}

@@ -80,6 +80,7 @@ type Session interface {
 // Definition says what pg_get_...def prints.
 type Definition uint8
 
+// The values of Definition.
 const (
 	IndexDef       Definition = iota + 1 // pg_get_indexdef; column above 0: that column only
 	ConstraintDef                        // pg_get_constraintdef

@@ -14,6 +14,7 @@ import (
 // CurrentTime says which of SQL's CURRENT_... the caller means: the parser has nodes for them.
 type CurrentTime uint8
 
+// The values of CurrentTime.
 const (
 	CurrentDate CurrentTime = iota
 	CurrentTimeTZ

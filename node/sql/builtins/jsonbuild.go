@@ -245,10 +245,10 @@ func jsonObject(f flavor, ctx *EvalContext, a []types.Datum) (types.Datum, error
 	bad := func(msg string) (types.Datum, error) {
 		return types.Null, pgerror.New(pgerrcode.ArraySubscriptError, "%s", msg)
 	}
-	keys, vals := a[0].Array(), (*types.Array)(nil)
+	keys := a[0].Array()
 	var pairs [][2]types.Datum
 	if len(a) == 2 {
-		vals = a[1].Array()
+		vals := a[1].Array()
 		if len(keys.Dims) > 1 || len(vals.Dims) > 1 {
 			return bad("wrong number of array subscripts")
 		}

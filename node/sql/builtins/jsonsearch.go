@@ -62,7 +62,7 @@ func containsElements(ctx *EvalContext, elems, part []*types.JSON) bool {
 		scalars = sortedScalars(ctx, elems)
 	}
 	for _, e := range part {
-		found := false
+		var found bool
 		if sorted && !isContainer(e) {
 			_, found = slices.BinarySearchFunc(scalars, e, types.CompareJSON)
 		} else {

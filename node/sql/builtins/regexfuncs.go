@@ -174,7 +174,7 @@ func regexpMatchesSet(ctx *EvalContext, a []types.Datum, emit func([]types.Datum
 	}
 	s, one := a[0].Str(), emitOne(emit)
 	re.AllMatches(ctx, s, 0, func(m []int) bool {
-		more := false
+		var more bool
 		more, err = one(captures(s, m))
 		return more && err == nil && global
 	})

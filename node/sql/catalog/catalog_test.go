@@ -215,8 +215,8 @@ func TestTwoVersions(t *testing.T) {
 		go func() { done <- c.addOption(context.Background(), 1, id, "y") }() // 3: must wait
 		time.Sleep(5 * time.Second)
 		select {
-		case <-done:
-			t.Fatal("version 3 was published while version 1 was in use")
+		case err := <-done:
+			t.Fatalf("version 3 was published while version 1 was in use (error: %v)", err)
 		default:
 		}
 		again, err := old.Table(t.Context(), id)

@@ -155,79 +155,77 @@ func (c *Collection) mutable(ctx context.Context, id ID, besideReaders bool) (De
 			return nil, err
 		}
 	}
-	for {
-		giveBack := c.t.Trial()
-		r, err := c.getLocked(ctx, descriptorKey(id))
-		if err != nil || !r.Exists {
-			return nil, err
-		}
-		d, err := Decode(r.Value)
-		if err != nil {
-			return nil, err
-		}
-		h := d.Head()
-		if c.created[id] || c.base[id] != 0 {
-			if draft, err := c.draft(ctx, id); err != nil || draft != nil {
-				return draft, err
-			}
-			return d, nil
-		}
-		if holder := c.locked[id]; holder != 0 && (h.State != DescOffline || h.Lock == nil || h.Lock.Holder != holder) {
-			c.m.end(holder) // c.locked stays: the commit must fail, too
-			return nil, &RestartError{Reason: "another node took this one for dead and has unlocked " + h.Name}
-		}
-		switch {
-		case h.State == DescDropped:
-			return nil, nil
-		case h.State == DescOffline && c.locked[id] == 0:
-			// The transaction that makes the object public again locks its descriptor.
-			giveBack(ctx, descriptorKey(id))
-			if err := c.awaitUnlock(ctx, d); err != nil {
-				return nil, err
-			}
-			return nil, &RestartError{Reason: "another transaction changed " + h.Name}
-		}
-		if c.locked[id] == 0 && !c.leaveOld(d) {
-			// The next try must not take the same old version from the cache: the news may be late.
-			if err := c.m.sync(ctx); err != nil && ctx.Err() != nil {
-				return nil, err
-			}
-			c.repin(ctx, id)
-			return nil, &RestartError{Reason: "the definition of " + h.Name + " changed while the transaction used it"}
-		}
-		if c.locked[id] == 0 {
-			var at hlc.Timestamp
-			err := c.waiting(ctx, func(ctx context.Context) (err error) {
-				at, err = c.m.waitForVersion(ctx, c, use{id, h.Version, r.Version, besideReaders})
-				return err
-			})
-			if err != nil {
-				return nil, err
-			}
-			if c.t.ReadTimestamp().Less(at) {
-				return nil, &RestartError{Reason: "a node that used " + h.Name + " has gone away"}
-			}
-		}
-		if c.base == nil {
-			c.base = map[ID]uint64{}
-		}
-		if c.defined == nil {
-			c.defined = map[ID]definition{}
-		}
-		c.base[id], c.defined[id] = h.Version, definitionOf(d)
-		if c.needed == nil {
-			c.needed = map[ID]map[ID]bool{}
-		}
-		if c.locked[id] == 0 {
-			c.changes(d.Copy(), h.validFrom(r.Version))
-		}
-		c.needed[id] = needs(d)
-		c.condition(descriptorKey(id), r)
-		if c.t.Isolation() == kv.ReadCommitted {
-			c.t.Step() // what the change depends on is read as of now, under the lock
+	giveBack := c.t.Trial()
+	r, err := c.getLocked(ctx, descriptorKey(id))
+	if err != nil || !r.Exists {
+		return nil, err
+	}
+	d, err := Decode(r.Value)
+	if err != nil {
+		return nil, err
+	}
+	h := d.Head()
+	if c.created[id] || c.base[id] != 0 {
+		if draft, err := c.draft(ctx, id); err != nil || draft != nil {
+			return draft, err
 		}
 		return d, nil
 	}
+	if holder := c.locked[id]; holder != 0 && (h.State != DescOffline || h.Lock == nil || h.Lock.Holder != holder) {
+		c.m.end(holder) // c.locked stays: the commit must fail, too
+		return nil, &RestartError{Reason: "another node took this one for dead and has unlocked " + h.Name}
+	}
+	switch {
+	case h.State == DescDropped:
+		return nil, nil
+	case h.State == DescOffline && c.locked[id] == 0:
+		// The transaction that makes the object public again locks its descriptor.
+		giveBack(ctx, descriptorKey(id))
+		if err := c.awaitUnlock(ctx, d); err != nil {
+			return nil, err
+		}
+		return nil, &RestartError{Reason: "another transaction changed " + h.Name}
+	}
+	if c.locked[id] == 0 && !c.leaveOld(d) {
+		// The next try must not take the same old version from the cache: the news may be late.
+		if err := c.m.sync(ctx); err != nil && ctx.Err() != nil {
+			return nil, err
+		}
+		c.repin(ctx, id)
+		return nil, &RestartError{Reason: "the definition of " + h.Name + " changed while the transaction used it"}
+	}
+	if c.locked[id] == 0 {
+		var at hlc.Timestamp
+		err := c.waiting(ctx, func(ctx context.Context) (err error) {
+			at, err = c.m.waitForVersion(ctx, c, use{id, h.Version, r.Version, besideReaders})
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		if c.t.ReadTimestamp().Less(at) {
+			return nil, &RestartError{Reason: "a node that used " + h.Name + " has gone away"}
+		}
+	}
+	if c.base == nil {
+		c.base = map[ID]uint64{}
+	}
+	if c.defined == nil {
+		c.defined = map[ID]definition{}
+	}
+	c.base[id], c.defined[id] = h.Version, definitionOf(d)
+	if c.needed == nil {
+		c.needed = map[ID]map[ID]bool{}
+	}
+	if c.locked[id] == 0 {
+		c.changes(d.Copy(), h.validFrom(r.Version))
+	}
+	c.needed[id] = needs(d)
+	c.condition(descriptorKey(id), r)
+	if c.t.Isolation() == kv.ReadCommitted {
+		c.t.Step() // what the change depends on is read as of now, under the lock
+	}
+	return d, nil
 }
 
 // releaseLocked lets the commit publish what the transaction has locked and, after a rollback to a

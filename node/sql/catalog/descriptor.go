@@ -82,6 +82,7 @@ const MaxNameLen = 63
 // Kind says what a descriptor describes.
 type Kind uint8
 
+// The values of Kind.
 const (
 	KindDatabase Kind = 1 + iota
 	KindSchema
@@ -100,13 +101,13 @@ const (
 type State uint8
 
 const (
-	// StateDeleteOnly: writers remove its entries, and add none.
+	// StateDeleteOnly means that writers remove its entries, and add none.
 	StateDeleteOnly State = 1 + iota
-	// StateWriteOnly: writers maintain it as if it were public; readers don't use it.
+	// StateWriteOnly means that writers maintain it as if it were public; readers don't use it.
 	StateWriteOnly
 	// StateBackfill is StateWriteOnly while old rows are being brought in.
 	StateBackfill
-	// StatePublic: in use.
+	// StatePublic is in use.
 	StatePublic
 )
 
@@ -119,11 +120,12 @@ func (s State) Writable() bool { return s >= StateWriteOnly }
 // DescState is the state of a whole descriptor.
 type DescState uint8
 
+// The values of DescState.
 const (
 	DescPublic DescState = 1 + iota
-	// DescOffline: being changed as a whole; statements on it wait.
+	// DescOffline is being changed as a whole; statements on it wait.
 	DescOffline
-	// DescDropped: gone for everybody; its data waits for removal.
+	// DescDropped is gone for everybody; its data waits for removal.
 	DescDropped
 )
 
@@ -196,6 +198,7 @@ type Schema struct{ Header }
 // Persistence is pg_class.relpersistence.
 type Persistence byte
 
+// The values of Persistence.
 const (
 	Permanent Persistence = 'p'
 	Unlogged  Persistence = 'u' // accepted; stored like a permanent table
@@ -227,6 +230,7 @@ type Table struct {
 // IdentityKind is pg_attribute.attidentity; zero means none.
 type IdentityKind byte
 
+// The values of IdentityKind.
 const (
 	NoIdentity        IdentityKind = 0
 	IdentityAlways    IdentityKind = 'a'
@@ -269,6 +273,7 @@ type Column struct {
 // Direction is the order of one index column.
 type Direction uint8
 
+// The values of Direction.
 const (
 	Ascending Direction = iota
 	Descending
@@ -314,6 +319,7 @@ type Index struct {
 // ConstraintKind is pg_constraint.contype.
 type ConstraintKind byte
 
+// The values of ConstraintKind.
 const (
 	PrimaryKeyConstraint ConstraintKind = 'p'
 	UniqueConstraint     ConstraintKind = 'u'
@@ -638,6 +644,7 @@ type ACLItem struct {
 // Privilege is a set of privileges, with PostgreSQL's bits.
 type Privilege uint32
 
+// The values of Privilege.
 const (
 	PrivInsert Privilege = 1 << iota
 	PrivSelect

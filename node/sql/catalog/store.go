@@ -13,6 +13,7 @@ import (
 // Class separates name spaces: names are unique within class, database and schema.
 type Class byte
 
+// The values of Class.
 const (
 	ClassDatabase Class = 'd'
 	ClassRole     Class = 'u'

@@ -35,7 +35,7 @@ func (c *Collection) waiting(ctx context.Context, f func(context.Context) error)
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, errLockTimeout)
 	defer cancel()
 	err := f(ctx)
-	if err != nil && ctx.Err() != nil && context.Cause(ctx) == errLockTimeout {
+	if err != nil && ctx.Err() != nil && errors.Is(context.Cause(ctx), errLockTimeout) {
 		return pgerror.Wrap(err, pgerrcode.LockNotAvailable, "canceling statement due to lock timeout")
 	}
 	return err

@@ -160,7 +160,7 @@ func (m *Manager) awaitUnlock(ctx context.Context, c *Collection, h *Header) err
 	ctx, cancel := context.WithTimeoutCause(ctx, drainLimit, errDrainLimit)
 	defer cancel()
 	err := m.untilUnlocked(ctx, c, h)
-	if err != nil && context.Cause(ctx) == errDrainLimit {
+	if err != nil && errors.Is(context.Cause(ctx), errDrainLimit) {
 		return pgerror.Wrap(errDrainLimit, pgerrcode.LockNotAvailable, "waited %s for the transaction that changes or has locked %q", drainLimit, h.Name).
 			WithHint("The two may wait for each other. Run the transaction again; take tables and rows in the same order everywhere.")
 	}

@@ -14,6 +14,7 @@ import (
 // Format is one of COPY's data formats.
 type Format uint8
 
+// The values of Format.
 const (
 	Text Format = iota
 	CSV

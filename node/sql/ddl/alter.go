@@ -324,7 +324,7 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 		t.Columns = t.Columns[:n-1]
 	}
 	a.newCols = nil
-	if err := a.tableBuilder.column(ctx, def); err != nil {
+	if err := a.tableBuilder.column(def); err != nil {
 		return err
 	}
 	t.Columns = append(t.Columns, hidden...)

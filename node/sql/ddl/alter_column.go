@@ -282,9 +282,9 @@ func (x *Executor) alterOther(ctx context.Context, rel *catalog.Relation, s *ast
 				return err
 			}
 		default:
-			word, name := "sequence", ""
+			var word, name string
 			if rel.Sequence != nil {
-				name = rel.Sequence.Name
+				word, name = "sequence", rel.Sequence.Name
 			} else {
 				word, name = "index", rel.Index.Name
 			}

@@ -232,39 +232,39 @@ func (x *Executor) find(ctx context.Context, schema, name string) (*catalog.Rela
 }
 
 // creationSchema returns where a new object goes and checks that the user may create there.
-func (x *Executor) creationSchema(ctx context.Context, schema string) (catalog.ID, string, error) {
+func (x *Executor) creationSchema(ctx context.Context, schema string) (catalog.ID, error) {
 	cat := x.Session.Catalog()
 	var id catalog.ID
 	if schema == "" {
 		var err error
 		if id, schema, err = cat.CreationSchema(ctx, x.Session.Path()); err != nil {
-			return 0, "", err
+			return 0, err
 		}
 	} else {
 		var ok bool
 		var err error
 		if schema == "pg_temp" {
-			return 0, "", pgerror.New(pgerrcode.FeatureNotSupported, "temporary tables are not supported yet")
+			return 0, pgerror.New(pgerrcode.FeatureNotSupported, "temporary tables are not supported yet")
 		}
 		if id, ok, err = cat.ResolveSchema(ctx, x.Session.Path().Database, schema); err != nil {
-			return 0, "", err
+			return 0, err
 		}
 		if !ok {
-			return 0, "", catalog.NoSchema(schema)
+			return 0, catalog.NoSchema(schema)
 		}
 	}
 	if catalog.IsVirtualSchema(schema) {
-		return 0, "", pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied to create in schema %q", schema).
+		return 0, pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied to create in schema %q", schema).
 			WithDetail("System catalog modifications are currently disallowed.")
 	}
 	d, err := cat.Schema(ctx, id)
 	if err != nil {
-		return 0, "", err
+		return 0, err
 	}
 	if d == nil {
-		return 0, "", catalog.NoSchema(schema)
+		return 0, catalog.NoSchema(schema)
 	}
-	return id, schema, cat.CheckPrivilege(ctx, x.Session.User().ID, d, catalog.PrivCreate)
+	return id, cat.CheckPrivilege(ctx, x.Session.User().ID, d, catalog.PrivCreate)
 }
 
 // notice tells the client something, with PostgreSQL's severity NOTICE.

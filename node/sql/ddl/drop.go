@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -31,7 +32,7 @@ func (x *Executor) drop(ctx context.Context, s *ast.DropStmt) error {
 		}
 		return nil
 	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW:
-		return x.dropRelations(ctx, s, cascade)
+		return x.dropRelations(ctx, s)
 	}
 	word := strings.ToLower(objectWord(s.RemoveType))
 	if s.MissingOk {
@@ -61,7 +62,7 @@ func objectName(n *ast.Node) string {
 	return ""
 }
 
-func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt, cascade bool) error {
+func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt) error {
 	if s.Concurrent && len(s.Objects) > 1 {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "DROP INDEX CONCURRENTLY does not support dropping multiple objects")
 	}
@@ -79,7 +80,7 @@ func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt, cascade b
 			return err
 		}
 		rel, err := x.find(ctx, schema, name)
-		if pe, ok := err.(*pgerror.Error); ok && pe.Code == pgerrcode.InvalidSchemaName && s.MissingOk {
+		if pe, ok := errors.AsType[*pgerror.Error](err); ok && pe.Code == pgerrcode.InvalidSchemaName && s.MissingOk {
 			x.notice(pgerrcode.InvalidSchemaName, "schema %q does not exist, skipping", schema)
 			continue
 		}
@@ -119,7 +120,7 @@ func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt, cascade b
 }
 
 func rightKind(r *catalog.Relation, want ast.ObjectType, name, word string) error {
-	got, hint := "", ""
+	var got, hint string
 	switch {
 	case r.Virtual != "":
 		return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied: %q is a system catalog", name)

@@ -128,7 +128,7 @@ func (x *Executor) vacuum(ctx context.Context, s *ast.VacuumStmt) error {
 	analyze := !s.IsVacuumcmd
 	for _, o := range s.Options {
 		if d := o.GetDefElem(); d.Defname == "analyze" {
-			analyze = boolArg(d, true)
+			analyze = boolArg(d)
 		}
 	}
 	var tables []*catalog.Table

@@ -358,7 +358,7 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 	if err := checkRelationKind(rel, s.ObjectType); err != nil {
 		return err
 	}
-	id, _, err := x.creationSchema(ctx, s.Newschema)
+	id, err := x.creationSchema(ctx, s.Newschema)
 	if err != nil {
 		return err
 	}

@@ -151,7 +151,7 @@ func (x *Executor) roleOption(name string, r *catalog.Role, d *ast.DefElem) erro
 	flags := map[string]*bool{"superuser": &r.Superuser, "inherit": &r.Inherit, "createrole": &r.CreateRole, "createdb": &r.CreateDB,
 		"canlogin": &r.Login, "isreplication": &r.Replication, "bypassrls": &r.BypassRLS}
 	if f := flags[d.Defname]; f != nil {
-		*f = boolArg(d, true)
+		*f = boolArg(d)
 		return nil
 	}
 	switch d.Defname {
@@ -461,7 +461,7 @@ func (x *Executor) grantRole(ctx context.Context, s *ast.GrantRoleStmt) error {
 		if d.Defname != "admin" {
 			return pgerror.New(pgerrcode.FeatureNotSupported, "%s option of GRANT is not supported", strings.ToUpper(d.Defname))
 		}
-		admin = boolArg(d, true) || !s.IsGrant
+		admin = boolArg(d) || !s.IsGrant
 	}
 	for _, g := range s.GrantedRoles {
 		name := g.GetAccessPriv().GetPrivName()

@@ -128,9 +128,9 @@ func (x *Executor) createDatabase(ctx context.Context, s *ast.CreatedbStmt) erro
 			}
 			d.ConnLimit = int32(n)
 		case "allow_connections":
-			d.AllowConn = boolArg(e, true)
+			d.AllowConn = boolArg(e)
 		case "is_template":
-			d.IsTemplate = boolArg(e, true)
+			d.IsTemplate = boolArg(e)
 		case "lc_collate", "lc_ctype", "locale", "collation_version", "tablespace", "oid", "strategy", "icu_locale":
 			// Accepted: collation is C, and there are no tablespaces.
 		case "locale_provider":
@@ -279,12 +279,12 @@ func (x *Executor) alterDatabase(ctx context.Context, s *ast.AlterDatabaseStmt) 
 				}
 				d.ConnLimit = int32(n)
 			case "allow_connections":
-				d.AllowConn = boolArg(e, true)
+				d.AllowConn = boolArg(e)
 				if !d.AllowConn && d.ID == x.Session.Path().Database {
 					return pgerror.New(pgerrcode.InvalidParameterValue, "cannot disallow connections for current database")
 				}
 			case "is_template":
-				d.IsTemplate = boolArg(e, true)
+				d.IsTemplate = boolArg(e)
 			case "tablespace":
 			default:
 				return pgerror.New(pgerrcode.SyntaxError, "option %q not recognized", e.Defname)

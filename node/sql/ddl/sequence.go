@@ -22,7 +22,7 @@ func (x *Executor) createSequence(ctx context.Context, s *ast.CreateSeqStmt) err
 		return err
 	}
 	name = x.name(name)
-	schemaID, _, err := x.creationSchema(ctx, schema)
+	schemaID, err := x.creationSchema(ctx, schema)
 	if err != nil {
 		return x.at(err, s.Sequence.Location)
 	}
@@ -241,7 +241,7 @@ func (x *Executor) sequenceOptions(ctx context.Context, s *catalog.Sequence, opt
 				err = pgerror.New(pgerrcode.InvalidParameterValue, "CACHE (%d) must be greater than zero", s.Cache)
 			}
 		case "cycle":
-			s.Cycle = boolArg(d, true)
+			s.Cycle = boolArg(d)
 		case "owned_by":
 			if create {
 				break // see attachTo

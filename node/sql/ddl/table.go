@@ -29,7 +29,7 @@ func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
 		return err
 	}
 	name = x.name(name)
-	schemaID, _, err := x.creationSchema(ctx, schema)
+	schemaID, err := x.creationSchema(ctx, schema)
 	if err != nil {
 		return x.at(err, s.Relation.Location)
 	}
@@ -61,7 +61,7 @@ func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
 	for _, e := range s.TableElts {
 		switch e := e.GetNode().(type) {
 		case *ast.Node_ColumnDef:
-			err = b.column(ctx, e.ColumnDef)
+			err = b.column(e.ColumnDef)
 		case *ast.Node_Constraint:
 			constraints = append(constraints, e.Constraint)
 		case *ast.Node_TableLikeClause:
@@ -112,7 +112,7 @@ func storageOptions(opts []*ast.Node) ([]string, error) {
 			name = d.Defnamespace + "." + name
 		}
 		if name == "oids" {
-			if boolArg(d, true) {
+			if boolArg(d) {
 				return nil, pgerror.New(pgerrcode.FeatureNotSupported, "tables declared WITH OIDS are not supported")
 			}
 			continue
@@ -159,9 +159,10 @@ func defText(d *ast.DefElem) string {
 	return "true"
 }
 
-func boolArg(d *ast.DefElem, missing bool) bool {
+// boolArg returns an option's value. An option without one is true.
+func boolArg(d *ast.DefElem) bool {
 	if d.Arg == nil {
-		return missing
+		return true
 	}
 	switch strings.ToLower(defText(d)) {
 	case "true", "on", "1", "yes":
@@ -171,7 +172,7 @@ func boolArg(d *ast.DefElem, missing bool) bool {
 }
 
 // column adds a column; its own constraints follow in constraints.
-func (b *tableBuilder) column(ctx context.Context, def *ast.ColumnDef) error {
+func (b *tableBuilder) column(def *ast.ColumnDef) error {
 	n, err := b.x.columnDef(b.t.Name, def)
 	if err != nil {
 		return err
@@ -221,7 +222,7 @@ func (b *tableBuilder) like(ctx context.Context, l *ast.TableLikeClause) error {
 			return pgerror.New(pgerrcode.DuplicateColumn, "column %q specified more than once", c.Name)
 		}
 		n := catalog.Column{ID: b.t.NextColumn, Name: c.Name, Type: c.Type, NotNull: c.NotNull, State: catalog.StatePublic, Collation: c.Collation, StatTarget: -1}
-		if uint32(l.Options)&optDefaults != 0 {
+		if l.Options&optDefaults != 0 {
 			n.Default = c.Default
 		}
 		b.t.NextColumn++

@@ -234,7 +234,7 @@ func (r *Rows) Next(ctx context.Context, maxRows int64) (*Batch, error) {
 	r.rt.turn.Resume()
 	defer r.rt.turn.Pause()
 	if r.plan.Explain != nil {
-		return r.nextLine(ctx, maxRows)
+		return r.nextLine(maxRows)
 	}
 	if r.done {
 		return nil, nil

@@ -1,7 +1,6 @@
 package exec
 
 import (
-	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -11,7 +10,7 @@ import (
 )
 
 // nextLine yields EXPLAIN's output. With ANALYZE the statement runs first.
-func (r *Rows) nextLine(ctx context.Context, maxRows int64) (*Batch, error) {
+func (r *Rows) nextLine(maxRows int64) (*Batch, error) {
 	if r.done {
 		return nil, nil
 	}

@@ -136,14 +136,14 @@ func TestIndexBuildBesideWrites(t *testing.T) {
 				history = append(history, "backfill")
 				writes(3)
 			}
-			want, _, alike := b.entries()
+			_, _, alike := b.entries()
 			if !ok {
 				require.True(t, unique && alike, "seed %d: no rows are alike, but the build says so\n%s", seed, strings.Join(history, "\n"))
 				continue
 			}
 			built++
 			writes(4)
-			want, _, alike = b.entries()
+			want, _, alike := b.entries()
 			last := b.states[4]
 			have := map[string]string{}
 			for k, r := range b.txn.rows {

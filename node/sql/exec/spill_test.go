@@ -19,8 +19,8 @@ import (
 const spillBudget = 3 << 20
 
 // spills runs a query with a large budget and with a small one. The rows must be the same, in the
-// same order if ordered, and nothing may be left behind. It returns the result.
-func (w *world) spills(t *testing.T, stmt string, ordered bool) string {
+// same order if ordered, and nothing may be left behind.
+func (w *world) spills(t *testing.T, stmt string, ordered bool) {
 	t.Helper()
 	w.mem, w.temp = exec.NewMemory("statement", "", 1<<30, nil), nil
 	want := w.run(stmt, nil)
@@ -42,7 +42,6 @@ func (w *world) spills(t *testing.T, stmt string, ordered bool) string {
 	require.Zero(t, w.mem.Used(), stmt)
 	require.Zero(t, dir.Used(), stmt)
 	require.NotZero(t, dir.Written(), stmt)
-	return want
 }
 
 // A statement that is canceled while it writes to disk ends soon, and leaves nothing behind.

@@ -315,7 +315,8 @@ func (o *windowOp) frames(rt *runtime, c *physical.WindowCall, p *partition, f f
 	if err != nil {
 		return err
 	}
-	for group, end := p.start, 0; group < p.end; group = end {
+	var end int
+	for group := p.start; group < p.end; group = end {
 		end = o.peers.next(group, p.end)
 		for r := group; r < end; r++ {
 			first, last := group, end-1

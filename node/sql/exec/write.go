@@ -171,7 +171,7 @@ func (t *tableWriter) put(rt *runtime, e *entry, row []types.Datum, cond kv.Cond
 	t.touch(e.key, true)
 	err = rt.kv.Put(rt.ctx, e.key, value, cond)
 	// Earlier writes may have been sent with this one. The session knows the tables that they belong to.
-	if f, ok := err.(*kv.ConditionFailedError); ok && f.Key.Equal(e.key) {
+	if f, ok := err.(*kv.ConditionFailedError); ok && f.Key.Equal(e.key) { //nolint:errorlint // exact: see kv.PartialError
 		return t.duplicate(rt, e.ic, row, f)
 	}
 	return err

@@ -104,6 +104,7 @@ type Memory interface {
 // TxnStatus is ReadyForQuery's status byte.
 type TxnStatus byte
 
+// The values of TxnStatus.
 const (
 	Idle   TxnStatus = 'I'
 	InTxn  TxnStatus = 'T'
@@ -162,6 +163,7 @@ type Portal interface {
 // CopyDirection says what kind of COPY a portal is.
 type CopyDirection uint8
 
+// The values of CopyDirection.
 const (
 	NoCopy CopyDirection = iota
 	CopyFromClient

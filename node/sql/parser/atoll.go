@@ -110,7 +110,7 @@ func parseAtoll(sql string, p piece) (*Statement, error) {
 // for anything else.
 func parseSplit(sql string, p piece, s *scanner, index bool) (*Statement, error) {
 	nameStart := s.pos
-	nameEnd := 0
+	var nameEnd int
 	for {
 		t, ok := s.next()
 		if !ok {

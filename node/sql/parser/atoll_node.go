@@ -19,6 +19,7 @@ func (*AlterNode) atoll() {}
 // NodeAction is what ALTER NODE does.
 type NodeAction uint8
 
+// The values of NodeAction.
 const (
 	DrainNode NodeAction = iota
 	UndrainNode

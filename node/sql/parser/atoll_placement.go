@@ -48,6 +48,7 @@ type PolicyOption struct {
 // PlacementKind is the kind of a PlacementObject.
 type PlacementKind uint8
 
+// The values of PlacementKind.
 const (
 	PlacementOfCluster PlacementKind = iota
 	PlacementOfDatabase

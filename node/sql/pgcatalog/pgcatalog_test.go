@@ -46,7 +46,7 @@ func withObjects(t *testing.T, f func(ctx context.Context, q *catalog.VirtualQue
 			tb.Header = catalog.Header{ID: 20000, Name: "T one", Database: 5, Schema: 2200, Owner: 10, ACL: []catalog.ACLItem{{Grantee: 0, Grantor: 10, Privs: catalog.PrivSelect}}}
 			for _, d := range []catalog.Descriptor{seq, tb} {
 				if ok, err := c.Create(ctx, d); err != nil || !ok {
-					return fmt.Errorf("create: %v %v", ok, err)
+					return fmt.Errorf("create: %v %w", ok, err)
 				}
 			}
 			for _, ix := range tb.DeletableIndexes() {
@@ -162,7 +162,7 @@ func TestTypesExist(t *testing.T) {
 }
 
 // find returns the rows of a relation whose column has a text, as text.
-func find(t *testing.T, ctx context.Context, q *catalog.VirtualQuery, schema, name, column, value string) []map[string]string {
+func find(ctx context.Context, t *testing.T, q *catalog.VirtualQuery, schema, name, column, value string) []map[string]string {
 	tb := all()[schema][name]
 	var out []map[string]string
 	require.NoError(t, tb.Rows(ctx, q, func(row []types.Datum) error {
@@ -201,10 +201,10 @@ func TestLookupByKeySkipsRows(t *testing.T) {
 			for i, v := range values {
 				text := types.Text(tb.cols[pos].Type.OID, v, nil)
 				q.Equal = nil
-				want := find(t, ctx, q, parts[0], parts[1], parts[2], text)
+				want := find(ctx, t, q, parts[0], parts[1], parts[2], text)
 				require.Equal(t, i == 0, len(want) == 0, "%s = %s", column, text)
 				q.Equal = map[int]types.Datum{pos: v}
-				require.ElementsMatch(t, want, find(t, ctx, q, parts[0], parts[1], parts[2], text), "%s = %s", column, text)
+				require.ElementsMatch(t, want, find(ctx, t, q, parts[0], parts[1], parts[2], text), "%s = %s", column, text)
 				rows := 0
 				require.NoError(t, tb.Rows(ctx, q, func([]types.Datum) error { rows++; return nil }))
 				require.Equal(t, len(want), rows, "rows produced for %s = %s", column, text)
@@ -228,15 +228,15 @@ func TestDefinitions(t *testing.T) {
 		require.Equal(t, `CHECK ((n > (0)::numeric))`, def(builtins.ConstraintDef, 20005, 0, false))
 		require.Equal(t, `public."T one_id_seq"`, def(builtins.SerialSequence, 20000, 1, false))
 
-		d := find(t, ctx, q, catalog.CatalogSchema, "pg_attrdef", "adnum", "1")
+		d := find(ctx, t, q, catalog.CatalogSchema, "pg_attrdef", "adnum", "1")
 		require.Equal(t, `nextval('"T one_id_seq"'::regclass)`, d[0]["adbin"])
-		require.Equal(t, "{=r/postgres}", find(t, ctx, q, catalog.CatalogSchema, "pg_class", "relname", "T one")[0]["relacl"])
-		c := find(t, ctx, q, catalog.InfoSchema, "columns", "table_name", "T one")
+		require.Equal(t, "{=r/postgres}", find(ctx, t, q, catalog.CatalogSchema, "pg_class", "relname", "T one")[0]["relacl"])
+		c := find(ctx, t, q, catalog.InfoSchema, "columns", "table_name", "T one")
 		require.Len(t, c, 3)
 		require.Equal(t, "10", c[2]["numeric_precision"])
 		require.Equal(t, "20", c[1]["character_maximum_length"])
 		require.Equal(t, "NO", c[0]["is_nullable"])
-		ix := find(t, ctx, q, catalog.CatalogSchema, "pg_index", "indexrelid", "20003")
+		ix := find(ctx, t, q, catalog.CatalogSchema, "pg_index", "indexrelid", "20003")
 		require.Equal(t, "2 1 3", ix[0]["indkey"])
 		require.Equal(t, "1 2", ix[0]["indoption"])
 		require.Equal(t, "3126 3124", ix[0]["indclass"]) // text_ops, int8_ops as PostgreSQL fixes them
@@ -262,15 +262,15 @@ func TestDefinitions(t *testing.T) {
 		require.True(t, ok)
 		require.Equal(t, "a comment", text)
 		require.NoError(t, f.Err())
-		r := find(t, ctx, q, catalog.AtollSchema, "ranges", "range_id", "3")
+		r := find(ctx, t, q, catalog.AtollSchema, "ranges", "range_id", "3")
 		require.Equal(t, "/Table/20000/1/88", r[0]["start_key"])
 		require.Equal(t, "public.T one", r[0]["table_name"])
 		require.Empty(t, r[0]["problem"])
-		r = find(t, ctx, q, catalog.AtollSchema, "ranges", "range_id", "2")
+		r = find(ctx, t, q, catalog.AtollSchema, "ranges", "range_id", "2")
 		require.Equal(t, "replica 4 on node 2 differs from the others and is being replaced", r[0]["problem"])
-		r = find(t, ctx, q, catalog.AtollSchema, "jobs", "kind", "copy")
+		r = find(ctx, t, q, catalog.AtollSchema, "jobs", "kind", "copy")
 		require.Equal(t, []string{"40", "30"}, []string{r[0]["total_bytes"], r[0]["seconds_left"]})
-		r = find(t, ctx, q, catalog.AtollSchema, "jobs", "kind", "decommission")
+		r = find(ctx, t, q, catalog.AtollSchema, "jobs", "kind", "decommission")
 		require.Equal(t, []string{"7", ""}, []string{r[0]["total_bytes"], r[0]["seconds_left"]}, "how long is not known")
 	})
 }

@@ -283,8 +283,7 @@ func opclassOf(oid types.OID) int64 {
 	if c, ok := ops[oid]; ok {
 		return c
 	}
-	switch oid {
-	case types.OIDVarChar:
+	if oid == types.OIDVarChar {
 		return ops[types.OIDText]
 	}
 	if t, ok := types.Lookup(oid); ok && t.IsArray() {

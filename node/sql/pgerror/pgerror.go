@@ -32,7 +32,7 @@ func Wrap(cause error, code, format string, args ...any) *Error {
 	return e
 }
 
-// WithDetail, WithHint and At set a field and return e.
+// WithDetail sets the detail and returns e.
 func (e *Error) WithDetail(format string, args ...any) *Error {
 	e.Detail = fmt.Sprintf(format, args...)
 	return e

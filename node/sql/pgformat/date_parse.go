@@ -18,7 +18,7 @@ type dateParser struct {
 	yearDigits         int   // the length of the pattern that gave y
 	precision          int32 // of the seconds, by FF1 to FF6; -1: all digits
 	bc, pm, ampm, h12  bool
-	julian, iso        int64
+	julian             int64
 	h, mi, s, us, ssss int64
 	haveSSSS           bool
 	offset             int64

@@ -1,6 +1,7 @@
 package pgtime
 
 import (
+	"errors"
 	"strings"
 	"time"
 
@@ -30,19 +31,18 @@ func (e Env) now() time.Time {
 }
 
 func dtError(err error, typeName, s string) error {
-	switch e := err.(type) {
-	case errBadZone:
+	if e, ok := errors.AsType[errBadZone](err); ok {
 		return pgerror.New(pgerrcode.InvalidParameterValue, "time zone \"%s\" not recognized", string(e))
 	}
-	switch err {
-	case errFieldOverflow:
+	switch {
+	case errors.Is(err, errFieldOverflow):
 		return pgerror.New(pgerrcode.DatetimeFieldOverflow, "date/time field value out of range: \"%s\"", s)
-	case errMDFieldOverflow:
+	case errors.Is(err, errMDFieldOverflow):
 		return pgerror.New(pgerrcode.DatetimeFieldOverflow, "date/time field value out of range: \"%s\"", s).
 			WithHint("Perhaps you need a different \"datestyle\" setting.")
-	case errIntervalOverflow:
+	case errors.Is(err, errIntervalOverflow):
 		return pgerror.New(pgerrcode.IntervalFieldOverflow, "interval field value out of range: \"%s\"", s)
-	case errTZRange:
+	case errors.Is(err, errTZRange):
 		return pgerror.New(pgerrcode.InvalidTimeZoneDisplacementValue, "time zone displacement out of range: \"%s\"", s)
 	}
 	return pgerror.New(pgerrcode.InvalidDatetimeFormat, "invalid input syntax for type %s: \"%s\"", typeName, s)

@@ -23,6 +23,7 @@ import (
 // Kind is what a statement does.
 type Kind uint8
 
+// The values of Kind.
 const (
 	Select Kind = iota
 	Insert

@@ -318,7 +318,7 @@ func sized(b []byte) (v, rest []byte, ok bool) {
 }
 
 func skipValue(b []byte, kind uint64) ([]byte, bool) {
-	fixed := 0
+	var fixed int
 	switch kind {
 	case rowNull, rowFalse, rowTrue:
 		return b, true

@@ -68,7 +68,7 @@ func (s *Session) interruptible(ctx context.Context, f func(context.Context) err
 		return err
 	}
 	err = panics.Run(func() error { return f(ctx) })
-	end(err == nil && context.Cause(ctx) == errCanceled)
+	end(err == nil && errors.Is(context.Cause(ctx), errCanceled))
 	if err != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
 		if cause := context.Cause(ctx); cause != nil {
 			var pe *pgerror.Error

@@ -5,6 +5,7 @@ package session
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
@@ -211,7 +212,7 @@ func (s *Session) identify(ctx context.Context) (*catalog.Database, error) {
 }
 
 func firstError(err error, otherwise *pgerror.Error) error {
-	if pe, ok := err.(*pgerror.Error); ok && (pe.Code == pgerrcode.UndefinedObject || pe.Code == pgerrcode.InvalidCatalogName) {
+	if pe, ok := errors.AsType[*pgerror.Error](err); ok && (pe.Code == pgerrcode.UndefinedObject || pe.Code == pgerrcode.InvalidCatalogName) {
 		return otherwise
 	}
 	if err != nil {

@@ -103,7 +103,7 @@ func (x *expressions) plan(ctx context.Context, text string, params []types.OID)
 	}
 	p := &prepared{s: x.s, st: st[0], paramTypes: params}
 	if err := p.replanIn(ctx, pc); err != nil {
-		if pe, ok := err.(*pgerror.Error); ok && pe.Position != 0 {
+		if pe, ok := err.(*pgerror.Error); ok && pe.Position != 0 { //nolint:errorlint // a copy of an inner error would lose its wrapper
 			moved := *pe
 			moved.Position = 0 // it points into our text, not the client's
 			return nil, &moved

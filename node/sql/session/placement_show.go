@@ -127,15 +127,16 @@ func (s *Session) explainPlacement(ctx context.Context, st *parser.Statement, n 
 	}
 	bound, at := now.Bindings.InForce(o)
 	lines := []string{}
-	if n.Policy != "" {
+	switch {
+	case n.Policy != "":
 		if now.Policy(n.Policy) == nil {
 			return s.noPolicy(n.Policy, now)
 		}
 		bound = n.Policy
 		lines = append(lines, fmt.Sprintf("%s under policy %q", name, bound))
-	} else if bound == "" {
+	case bound == "":
 		lines = append(lines, fmt.Sprintf("%s: no policy was chosen; this is the default", name))
-	} else {
+	default:
 		where, err := view.Describe(ctx, at)
 		if err != nil {
 			return err

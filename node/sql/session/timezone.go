@@ -102,7 +102,7 @@ func zone(value string) (*time.Location, error) {
 
 // posixZone reads a POSIX string without summer time, UTC+3 or <+02>-02, or returns nil.
 func posixZone(value string) *time.Location {
-	name, offset := "", value
+	var name, offset string
 	if strings.HasPrefix(value, "<") {
 		var ok bool
 		if name, offset, ok = strings.Cut(value[1:], ">"); !ok {

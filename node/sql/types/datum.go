@@ -17,6 +17,7 @@ import (
 // and char are KindString): a Datum does not carry its SQL type, the plan does.
 type Kind uint8
 
+// The values of Kind.
 const (
 	KindNull Kind = iota
 	KindBool
@@ -106,19 +107,34 @@ func NewRecord(v *Record) Datum {
 // OID is a PostgreSQL object identifier.
 type OID uint32
 
+// NewBool returns a datum of KindBool.
 func NewBool(v bool) Datum {
 	if v {
 		return Datum{kind: KindBool, bits: 1}
 	}
 	return Datum{kind: KindBool}
 }
-func NewInt(v int64) Datum       { return Datum{kind: KindInt, bits: uint64(v)} }
-func NewFloat(v float64) Datum   { return Datum{kind: KindFloat, bits: math.Float64bits(v)} }
+
+// NewInt returns a datum of KindInt.
+func NewInt(v int64) Datum { return Datum{kind: KindInt, bits: uint64(v)} }
+
+// NewFloat returns a datum of KindFloat.
+func NewFloat(v float64) Datum { return Datum{kind: KindFloat, bits: math.Float64bits(v)} }
+
+// NewTimestamp returns a datum of KindTimestamp.
 func NewTimestamp(v int64) Datum { return Datum{kind: KindTimestamp, bits: uint64(v)} }
-func NewDate(v int32) Datum      { return Datum{kind: KindDate, bits: uint64(int64(v))} }
-func NewTime(v int64) Datum      { return Datum{kind: KindTime, bits: uint64(v)} }
-func NewString(v string) Datum   { return stringLike(KindString, v) }
-func NewJSON(v string) Datum     { return stringLike(KindJSON, v) }
+
+// NewDate returns a datum of KindDate.
+func NewDate(v int32) Datum { return Datum{kind: KindDate, bits: uint64(int64(v))} }
+
+// NewTime returns a datum of KindTime.
+func NewTime(v int64) Datum { return Datum{kind: KindTime, bits: uint64(v)} }
+
+// NewString returns a datum of KindString.
+func NewString(v string) Datum { return stringLike(KindString, v) }
+
+// NewJSON returns a datum of KindJSON.
+func NewJSON(v string) Datum { return stringLike(KindJSON, v) }
 
 // NewText is NewString of bytes that nobody changes afterwards.
 func NewText(v []byte) Datum {
@@ -129,10 +145,18 @@ func NewText(v []byte) Datum {
 func NewBytes(v []byte) Datum {
 	return Datum{kind: KindBytes, bits: uint64(len(v)), ptr: unsafe.Pointer(unsafe.SliceData(v))}
 }
-func NewUUID(v [16]byte) Datum            { return Datum{kind: KindUUID, ptr: unsafe.Pointer(&v)} }
-func NewNumeric(v *apd.Decimal) Datum     { return Datum{kind: KindNumeric, ptr: unsafe.Pointer(v)} }
+
+// NewUUID returns a datum of KindUUID.
+func NewUUID(v [16]byte) Datum { return Datum{kind: KindUUID, ptr: unsafe.Pointer(&v)} }
+
+// NewNumeric returns a datum of KindNumeric.
+func NewNumeric(v *apd.Decimal) Datum { return Datum{kind: KindNumeric, ptr: unsafe.Pointer(v)} }
+
+// NewInterval returns a datum of KindInterval.
 func NewInterval(v pgtime.Interval) Datum { return Datum{kind: KindInterval, ptr: unsafe.Pointer(&v)} }
-func NewArray(v *Array) Datum             { return Datum{kind: KindArray, ptr: unsafe.Pointer(v)} }
+
+// NewArray returns a datum of KindArray.
+func NewArray(v *Array) Datum { return Datum{kind: KindArray, ptr: unsafe.Pointer(v)} }
 func stringLike(k Kind, v string) Datum {
 	return Datum{kind: k, bits: uint64(len(v)), ptr: unsafe.Pointer(unsafe.StringData(v))}
 }
@@ -145,13 +169,32 @@ func (d Datum) IsNull() bool { return d.kind == KindNull }
 
 // The accessors below REQUIRE the matching kind; they do not check it.
 
-func (d Datum) Bool() bool                { return d.bits != 0 }
-func (d Datum) Int() int64                { return int64(d.bits) } // also KindTimestamp, KindDate and KindTime
-func (d Datum) Float() float64            { return math.Float64frombits(d.bits) }
-func (d Datum) Str() string               { return unsafe.String((*byte)(d.ptr), int(d.bits)) } // also KindJSON
-func (d Datum) Bytes() []byte             { return unsafe.Slice((*byte)(d.ptr), int(d.bits)) }
-func (d Datum) UUID() [16]byte            { return *(*[16]byte)(d.ptr) }
-func (d Datum) Numeric() *apd.Decimal     { return (*apd.Decimal)(d.ptr) }
+// Bool returns the value of KindBool.
+func (d Datum) Bool() bool { return d.bits != 0 }
+
+// Int returns the value of KindInt, and of KindTimestamp, KindDate and KindTime.
+func (d Datum) Int() int64 { return int64(d.bits) }
+
+// Float returns the value of KindFloat.
+func (d Datum) Float() float64 { return math.Float64frombits(d.bits) }
+
+// Str returns the value of KindString, and of KindJSON.
+func (d Datum) Str() string { return unsafe.String((*byte)(d.ptr), int(d.bits)) }
+
+// Bytes returns the value of KindBytes.
+func (d Datum) Bytes() []byte { return unsafe.Slice((*byte)(d.ptr), int(d.bits)) }
+
+// UUID returns the value of KindUUID.
+func (d Datum) UUID() [16]byte { return *(*[16]byte)(d.ptr) }
+
+// Numeric returns the value of KindNumeric.
+func (d Datum) Numeric() *apd.Decimal { return (*apd.Decimal)(d.ptr) }
+
+// Interval returns the value of KindInterval.
 func (d Datum) Interval() pgtime.Interval { return *(*pgtime.Interval)(d.ptr) }
-func (d Datum) Array() *Array             { return (*Array)(d.ptr) }
-func (d Datum) Record() *Record           { return (*Record)(d.ptr) }
+
+// Array returns the value of KindArray.
+func (d Datum) Array() *Array { return (*Array)(d.ptr) }
+
+// Record returns the value of KindRecord.
+func (d Datum) Record() *Record { return (*Record)(d.ptr) }

@@ -16,6 +16,7 @@ import (
 // JSONKind is the type of a JSON value. The order of jsonb's comparison is in CompareJSON.
 type JSONKind uint8
 
+// The values of JSONKind.
 const (
 	JSONNull JSONKind = iota
 	JSONString

@@ -11,7 +11,7 @@ import (
 func randomJSON(rng *rand.Rand, depth int) string {
 	texts := []string{`""`, `"a"`, `"aa"`, `"b"`, `"\\"`, `"\", ["`, `"}: \n"`}
 	if depth == 0 || rng.IntN(5) == 0 {
-		scalars := append(texts, "null", "true", "false", "1", "1.0", "-2", "10", "[]", "{}")
+		scalars := append(texts, "null", "true", "false", "1", "1.0", "-2", "10", "[]", "{}") //nolint:gocritic // texts keeps its length
 		return scalars[rng.IntN(len(scalars))]
 	}
 	object := rng.IntN(3) == 0

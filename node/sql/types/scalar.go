@@ -3,6 +3,7 @@ package types
 import (
 	"bytes"
 	"encoding/hex"
+	"errors"
 	"math"
 	"math/big"
 	"strconv"
@@ -25,9 +26,9 @@ func ParseBool(s string) (bool, error) {
 	t := strings.ToLower(trimSpaces(s))
 	if t != "" {
 		switch {
-		case strings.HasPrefix("true", t), strings.HasPrefix("yes", t), t == "on", t == "1":
+		case strings.HasPrefix("true", t), strings.HasPrefix("yes", t), t == "on", t == "1": //nolint:gocritic // t may be any prefix of the word
 			return true, nil
-		case strings.HasPrefix("false", t), strings.HasPrefix("no", t), t == "of", t == "off", t == "0":
+		case strings.HasPrefix("false", t), strings.HasPrefix("no", t), t == "of", t == "off", t == "0": //nolint:gocritic // t may be any prefix of the word
 			return false, nil
 		}
 	}
@@ -71,7 +72,7 @@ func parseOID(s, name string) (OID, error) {
 	}
 	v, err := strconv.ParseInt(t, 10, 64)
 	if err != nil {
-		if ne, ok := err.(*strconv.NumError); ok && ne.Err == strconv.ErrRange {
+		if errors.Is(err, strconv.ErrRange) {
 			return 0, errInputRange(name, s)
 		}
 		return 0, errSyntax(name, s)
@@ -94,7 +95,7 @@ func ParseFloat(s string, bits int) (float64, error) {
 	}
 	v, err := strconv.ParseFloat(t, bits)
 	if err != nil {
-		if ne, ok := err.(*strconv.NumError); ok && ne.Err == strconv.ErrRange {
+		if errors.Is(err, strconv.ErrRange) {
 			return 0, pgerror.New(pgerrcode.NumericValueOutOfRange, "\"%s\" is out of range for type %s", s, name)
 		}
 		return 0, errSyntax(name, s)
@@ -148,8 +149,8 @@ func AppendFloat(dst []byte, v float64, bits, extraDigits int) []byte {
 	}
 	mant, expText, _ := bytes.Cut(e, []byte{'e'})
 	exp, _ := strconv.Atoi(string(expText))
-	digits := append(mant[:1:1], mant[min(2, len(mant)):]...)
-	if extraDigits <= 0 { // %g drops trailing zeros
+	digits := append(mant[:1:1], mant[min(2, len(mant)):]...) //nolint:gocritic // the full slice expression forces a copy
+	if extraDigits <= 0 {                                     // %g drops trailing zeros
 		for len(digits) > 1 && digits[len(digits)-1] == '0' {
 			digits = digits[:len(digits)-1]
 		}

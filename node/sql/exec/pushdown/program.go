@@ -237,7 +237,7 @@ type boolNode struct {
 
 func (n *boolNode) eval(row []types.Datum) (types.Datum, bool) {
 	v, ok := n.arg.eval(row)
-	same := false
+	var same bool
 	switch {
 	case v.IsNull():
 		same = n.want == 2
@@ -356,7 +356,7 @@ func (n *intNode) eval(row []types.Datum) (types.Datum, bool) {
 	}
 	a, b := l.Int(), r.Int()
 	var v int64
-	fits := true
+	var fits bool
 	switch n.op {
 	case '+':
 		v = a + b

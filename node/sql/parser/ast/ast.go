@@ -4,6 +4,7 @@ package ast
 
 import pg "github.com/pganalyze/pg_query_go/v6"
 
+//nolint:revive // aliases: the library documents them
 type (
 	A_ArrayExpr                     = pg.A_ArrayExpr
 	A_Const                         = pg.A_Const
@@ -198,6 +199,7 @@ type (
 	WithClause                      = pg.WithClause
 )
 
+// The values of the library's enumerations.
 const (
 	A_Expr_Kind_AEXPR_BETWEEN                    = pg.A_Expr_Kind_AEXPR_BETWEEN
 	A_Expr_Kind_AEXPR_BETWEEN_SYM                = pg.A_Expr_Kind_AEXPR_BETWEEN_SYM

@@ -58,7 +58,7 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 		}
 		switch {
 		case e == nil && val.GetSetToDefault() != nil:
-			e, err = b.defaultExpr(t, a)
+			e, err = b.defaultExpr(a)
 		case a.Identity == catalog.IdentityAlways:
 			return out, b.errorf(-1, pgerrcode.GeneratedAlways, "column \"%s\" can only be updated to DEFAULT", a.Name).
 				WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", a.Name)

@@ -84,9 +84,7 @@ func (b *Binder) coerce(e expr.Expr, to types.OID, mod int32, ctx castContext, l
 		}
 	case *expr.Param:
 		if x.Typ == types.OIDUnknown {
-			if err := b.fixParam(x, to); err != nil {
-				return nil, true, err
-			}
+			b.fixParam(x, to)
 			out := b.withMod(&expr.Param{Number: x.Number, Typ: b.params[x.Number-1], Location: x.Location}, to, mod, ctx)
 			if t := out.Type(); t != to && t != types.OIDUnknown {
 				return b.coerce(out, to, mod, ctx, loc)
@@ -216,7 +214,7 @@ func frozenLiteral(to types.OID, s string) bool {
 
 // at gives an error the position of the literal that it is about.
 func (b *Binder) at(err error, loc int32) error {
-	if pe, ok := err.(*pgerror.Error); ok && pe.Position == 0 {
+	if pe, ok := err.(*pgerror.Error); ok && pe.Position == 0 { //nolint:errorlint // a copy of an inner error would lose its wrapper
 		c := *pe
 		c.Position = b.st.Position(loc)
 		return &c
@@ -225,7 +223,7 @@ func (b *Binder) at(err error, loc int32) error {
 }
 
 // fixParam gives a parameter its type: the first use decides.
-func (b *Binder) fixParam(p *expr.Param, to types.OID) error {
+func (b *Binder) fixParam(p *expr.Param, to types.OID) {
 	cur := b.params[p.Number-1]
 	switch {
 	case cur != types.OIDUnknown:
@@ -234,7 +232,6 @@ func (b *Binder) fixParam(p *expr.Param, to types.OID) error {
 	default:
 		b.params[p.Number-1] = to
 	}
-	return nil
 }
 
 // mustCoerce coerces implicitly, or fails as PostgreSQL does for a cast that is not there.

@@ -1,6 +1,8 @@
 package bind
 
 import (
+	"errors"
+
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/kv"
@@ -152,7 +154,7 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 	defaults := func() ([]expr.Expr, error) {
 		row := make([]expr.Expr, len(attrs))
 		for i, a := range attrs {
-			e, err := b.defaultExpr(t, a)
+			e, err := b.defaultExpr(a)
 			if err != nil {
 				return nil, err
 			}
@@ -259,7 +261,7 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 }
 
 // defaultExpr binds a column's default; NULL if it has none.
-func (b *Binder) defaultExpr(t *catalog.Table, a *catalog.Column) (expr.Expr, error) {
+func (b *Binder) defaultExpr(a *catalog.Column) (expr.Expr, error) {
 	switch {
 	case a.Hidden && a.ID == catalog.RowIDColumn:
 		return &expr.RowID{}, nil
@@ -290,7 +292,7 @@ func (b *Binder) snippet(text string, sc *scope, clause string) (expr.Expr, erro
 	frozen := b.Result.Frozen
 	e, err := b.expr(&exprCtx{scope: sc, clause: clause}, sts[0].Node.GetSelectStmt().TargetList[0].GetResTarget().Val)
 	b.Result.Frozen = frozen // names in stored expressions are dependencies of the table
-	if pe, ok := err.(*pgerror.Error); ok {
+	if pe, ok := errors.AsType[*pgerror.Error](err); ok {
 		pe.Position = 0
 	}
 	return e, err
@@ -567,7 +569,7 @@ func (b *Binder) BulkInsert(t *catalog.Table, columns []string) (*logical.Insert
 		if given[i] {
 			continue
 		}
-		e, err := b.defaultExpr(t, a)
+		e, err := b.defaultExpr(a)
 		if err != nil {
 			return nil, nil, nil, err
 		}

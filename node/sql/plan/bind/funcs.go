@@ -369,7 +369,6 @@ func signature(name string, args []expr.Expr) string {
 func (b *Binder) noFunction(n *ast.FuncCall, name string, args []expr.Expr, _ []candidate) error {
 	sig := signature(name, args)
 	if n.AggStar {
-		sig = name + "(*)"
 		return b.errorf(n.Location, pgerrcode.UndefinedFunction, "function %s does not exist", name+"()").
 			WithHint("No function matches the given name and argument types. You might need to add explicit type casts.")
 	}

@@ -67,7 +67,7 @@ func (b *Binder) inScalars(x *exprCtx, neg bool, l expr.Expr, list []expr.Expr, 
 		rest = list
 	} else if t, _, cast, err := b.tryCommon(fixed, fixedLocs); err != nil {
 		return nil, err
-	} else if cast == nil {
+	} else if cast == nil { //nolint:gocritic // the branches need what the second condition declares
 		rest = list
 	} else if cmpFamily(t) == 0 {
 		rest = append(cast[1:], rest...)

@@ -267,7 +267,7 @@ func (b *Binder) boolTest(x *exprCtx, n *ast.BooleanTest) (expr.Expr, error) {
 		return nil, err
 	}
 	t := &expr.BoolTest{}
-	clause := ""
+	var clause string
 	switch n.Booltesttype {
 	case ast.BoolTestType_IS_TRUE:
 		t.Want, clause = types.NewBool(true), "IS TRUE"

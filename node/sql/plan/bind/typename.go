@@ -1,6 +1,7 @@
 package bind
 
 import (
+	"errors"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -61,7 +62,7 @@ func TypeName(n *ast.TypeName) (types.OID, int32, error) {
 
 func (b *Binder) typeName(n *ast.TypeName) (types.OID, int32, error) {
 	oid, mod, err := TypeName(n)
-	if pe, ok := err.(*pgerror.Error); ok && pe.Position == 0 {
+	if pe, ok := errors.AsType[*pgerror.Error](err); ok && pe.Position == 0 {
 		pe.Position = b.st.Position(n.Location)
 	}
 	return oid, mod, err

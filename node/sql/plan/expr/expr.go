@@ -64,6 +64,7 @@ type Fn func(ctx *builtins.EvalContext, args []types.Datum) (types.Datum, error)
 // Volatility says when a function's result may change.
 type Volatility byte
 
+// The values of Volatility.
 const (
 	Immutable Volatility = 'i'
 	Stable    Volatility = 's'
@@ -164,6 +165,7 @@ type Call struct {
 // CastKind says how EXPLAIN prints a cast.
 type CastKind uint8
 
+// The values of CastKind.
 const (
 	NotCast CastKind = iota
 	ImplicitCast

@@ -7,6 +7,7 @@ import (
 // CmpOp is a comparison.
 type CmpOp uint8
 
+// The values of CmpOp.
 const (
 	EQ CmpOp = iota
 	NE
@@ -111,10 +112,12 @@ func Equality(e Expr) (l, r Expr, ok bool) {
 	return nil, nil, false
 }
 
-// And and Or are n-ary, with SQL's three-valued logic.
 type (
+	// And is n-ary, with SQL's three-valued logic.
 	And struct{ Args []Expr }
-	Or  struct{ Args []Expr }
+	// Or is n-ary, like And.
+	Or struct{ Args []Expr }
+	// Not is NULL if its operand is.
 	Not struct{ Arg Expr }
 )
 

@@ -12,6 +12,7 @@ import (
 // SubqueryKind says what a subquery's rows mean.
 type SubqueryKind uint8
 
+// The values of SubqueryKind.
 const (
 	ScalarSubquery SubqueryKind = iota
 	ExistsSubquery

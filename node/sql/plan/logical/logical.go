@@ -148,6 +148,7 @@ func (n *ProjectSet) Inputs() []Node { return []Node{n.In} }
 // JoinKind is a kind of join.
 type JoinKind uint8
 
+// The values of JoinKind.
 const (
 	Inner JoinKind = iota
 	Left
@@ -258,6 +259,7 @@ func (n *Distinct) Inputs() []Node { return []Node{n.In} }
 // SetOpKind is UNION, INTERSECT or EXCEPT.
 type SetOpKind uint8
 
+// The values of SetOpKind.
 const (
 	Union SetOpKind = iota
 	Intersect
@@ -332,6 +334,7 @@ type WindowCall struct {
 // WindowKind names a window function that is no aggregate.
 type WindowKind uint8
 
+// The values of WindowKind.
 const (
 	WindowAggregate WindowKind = iota
 	RowNumber
@@ -357,6 +360,7 @@ type Frame struct {
 // FrameBound is one end of a frame.
 type FrameBound uint8
 
+// The values of FrameBound.
 const (
 	UnboundedPreceding FrameBound = iota
 	OffsetPreceding
