@@ -176,7 +176,7 @@ func TestMissedCommitIsLearntFromTheOthers(t *testing.T) {
 		p := &Plan{ClusterID: "x", CreatedAt: 1, Members: []NodeInfo{{ID: 1, Version: 1, Addr: "a"}, {ID: 2, Version: 1, Addr: "b"}}}
 		require.NoError(t, a.local.accept(p, 1))
 		require.NoError(t, b.local.accept(p, 2))
-		_, _, err := a.local.commit("x")
+		err := a.local.commit("x")
 		require.NoError(t, err)
 		left := storage.CrashClone(b.fs, 0, rand.New(rand.NewPCG(1, 1)))
 		b.stop()

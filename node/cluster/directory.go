@@ -227,7 +227,7 @@ func sendOne[T kv.Response](ctx context.Context, s kv.Sender, r kv.Request) (T, 
 	return resp, nil
 }
 
-// ErrDecommissioned: the node was decommissioned, and its ID is never used again (S18).
+// ErrDecommissioned means that the node was decommissioned, and its ID is never used again (S18).
 var ErrDecommissioned = errors.New("cluster: the node was decommissioned and can't come back")
 
 // SetState changes what a node takes part in.

@@ -297,7 +297,7 @@ func (a *Admission) onPropose(_ context.Context, _ keys.NodeID, payload []byte) 
 }
 
 func (a *Admission) onCommit(_ context.Context, _ keys.NodeID, payload []byte) ([]byte, error) {
-	if _, _, err := a.Local.commit(string(payload)); err != nil {
+	if err := a.Local.commit(string(payload)); err != nil {
 		return nil, err
 	}
 	select {
@@ -361,7 +361,7 @@ func (a *Admission) askMembers(ctx context.Context, p *Plan) {
 		if err != nil || s.Identity == nil || s.Identity.ClusterID != p.ClusterID || s.Plan == nil || !s.Plan.equal(p) {
 			continue
 		}
-		if _, _, err := a.Local.commit(p.ClusterID); err == nil {
+		if err := a.Local.commit(p.ClusterID); err == nil {
 			return
 		}
 	}

@@ -30,7 +30,7 @@ func (d *Directory) GiveUp(id keys.NodeID, version int64) error {
 	return d.Merge(n)
 }
 
-// ErrLost: the cluster went on without this node, whose data it had given up.
+// ErrLost means that the cluster went on without this node, whose data it had given up.
 var ErrLost = errors.New("cluster: this node was given up as lost, and the cluster went on without what it holds; it can never come back (SAFETY S18): start it with an empty store, as a new node")
 
 // Republish writes every entry of this node's copy of the directory to the system keys again, where they

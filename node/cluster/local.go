@@ -227,18 +227,18 @@ func (l *Local) accept(p *Plan, self keys.NodeID) error {
 }
 
 // commit gives the node the identity that its plan names. It is harmless to repeat.
-func (l *Local) commit(clusterID string) (*Plan, Identity, error) {
+func (l *Local) commit(clusterID string) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	p, self, err := l.Plan()
 	if err != nil {
-		return nil, Identity{}, err
+		return err
 	}
 	if p == nil || p.ClusterID != clusterID {
-		return nil, Identity{}, fmt.Errorf("cluster: no plan of cluster %q was accepted here; run init again", clusterID)
+		return fmt.Errorf("cluster: no plan of cluster %q was accepted here; run init again", clusterID)
 	}
 	id := Identity{ClusterID: p.ClusterID, Node: self}
-	return p, id, l.setIdentityLocked(id, orBaseline(p.ClusterVersion))
+	return l.setIdentityLocked(id, orBaseline(p.ClusterVersion))
 }
 
 // admit gives the node the identity that a founded cluster handed it, and that cluster's versions.

@@ -24,6 +24,7 @@ import (
 // Direction is the order in which an encoding sorts.
 type Direction uint8
 
+// The values of Direction.
 const (
 	Ascending Direction = iota
 	Descending

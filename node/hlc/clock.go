@@ -105,7 +105,7 @@ func (c *Clock) Now() Timestamp {
 			}
 			c.mu.Unlock()
 			if soon {
-				go c.extend()
+				go func() { _ = c.extend() }() // it tells onError itself
 			}
 			return next
 		}

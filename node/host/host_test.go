@@ -26,7 +26,7 @@ import (
 // testTimeout bounds every wait.
 const testTimeout = 60 * time.Second
 
-func tcp(t testing.TB, addr string) func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (host.Network, error) {
+func tcp(addr string) func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (host.Network, error) {
 	return func(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
 		return rpc.ListenTCP(rpc.TCPConfig{Listen: addr, Resolve: resolve, Boots: boots})
 	}
@@ -42,7 +42,7 @@ func freeAddr(t testing.TB) string {
 
 func open(ctx context.Context, t testing.TB, fs storage.FS, dir, addr, zone string, join []string) (*host.Node, error) {
 	return host.Open(ctx, host.Config{
-		Dir: dir, FS: fs, Listen: tcp(t, addr), Join: join, Small: true, Version: "a test",
+		Dir: dir, FS: fs, Listen: tcp(addr), Join: join, Small: true, Version: "a test",
 		Self:  cluster.NodeInfo{Addr: addr, Region: "r", Zone: zone},
 		Clock: hlc.NewClock(time.Now, 250*time.Millisecond), Time: hlc.SystemTime(),
 		OnFatal: func(err error) { t.Errorf("node at %s: %v", addr, err) },
@@ -50,7 +50,7 @@ func open(ctx context.Context, t testing.TB, fs storage.FS, dir, addr, zone stri
 }
 
 // startCluster founds a cluster of n nodes over TCP on loopback and real disks.
-func startCluster(t testing.TB, n int) ([]*host.Node, []string) {
+func startCluster(t testing.TB, n int) ([]*host.Node, []string) { //nolint:unparam // the calls say how large their cluster is
 	return startClusterOn(t, make([]storage.FS, n))
 }
 

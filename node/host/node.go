@@ -208,7 +208,7 @@ func withRanges(err error, rangesIn func(keys.Span) ([]keys.RangeID, error)) err
 	}
 	ids, why := rangesIn(damaged.Span)
 	if why != nil {
-		return fmt.Errorf("%w (any range of this store may have data in it; their list can't be read: %v)", err, why)
+		return fmt.Errorf("%w (any range of this store may have data in it; their list can't be read: %v)", err, why) //nolint:errorlint // the cause is only text: callers must not match it
 	}
 	return fmt.Errorf("%w (ranges with data in it: %v)", err, ids)
 }

@@ -32,7 +32,7 @@ func reopen(ctx context.Context, t testing.TB, dir, addr string, place int, ahea
 	clock := &wallClock{TimeSource: hlc.SystemTime()}
 	clock.ahead.Store(int64(ahead))
 	n, err := host.Open(ctx, host.Config{
-		Dir: dir, Listen: tcp(t, addr), Small: true, Self: cluster.NodeInfo{Addr: addr, Region: "r", Zone: fmt.Sprintf("z%d", place)},
+		Dir: dir, Listen: tcp(addr), Small: true, Self: cluster.NodeInfo{Addr: addr, Region: "r", Zone: fmt.Sprintf("z%d", place)},
 		Clock: hlc.NewClock(func() time.Time { return time.Now().Add(time.Duration(clock.ahead.Load())) }, 250*time.Millisecond), Time: clock,
 		OnFatal: func(err error) {
 			select {

@@ -154,6 +154,9 @@ func (e *OnePhaseError) Error() string { return "the batch spans ranges and can'
 // their part: Err says why the others did not, WriteTimestamp where the highest write
 // landed. The transaction must not commit below it. Unanswered says that more writes may have
 // landed, or will, in ranges that were not waited for after Err. It goes to the coordinator and no further.
+//
+// errors.As finds Err inside it, and would hide that some writes have landed. So packages dist and
+// txn test the exact types of errors, which a Sender returns bare.
 type PartialError struct {
 	Err            error
 	WriteTimestamp hlc.Timestamp

@@ -44,7 +44,7 @@ type testNode struct {
 	fatal    chan error
 }
 
-func startNodes(t *testing.T, net *rpc.MemNet, n int, opts ...func(keys.NodeID, *Config)) []*testNode {
+func startNodes(t *testing.T, net *rpc.MemNet, n int, opts ...func(keys.NodeID, *Config)) []*testNode { //nolint:unparam // the calls say how large their cluster is
 	var ids []keys.NodeID
 	for i := range n {
 		ids = append(ids, keys.NodeID(i+1))

@@ -205,7 +205,7 @@ func version(it *storage.Iterator, key keys.Key, ts, limit, provisional hlc.Time
 		}
 		// The seek goes forward: all versions up to here were above the limit (a provisional one
 		// is the first).
-		ok := false
+		var ok bool
 		switch {
 		case steps != stepsBeforeSeek:
 			ok = next(it, key)

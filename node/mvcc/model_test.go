@@ -336,7 +336,7 @@ func (w *world) scan() {
 		intents = append(intents, "intent "+string(in.Key))
 	}
 	slices.Sort(want)
-	all := append(got, intents...)
+	all := slices.Concat(got, intents)
 	slices.Sort(all)
 	require.Equal(w.t, want, all, "scan %s at %s: %+v", span, ts, o)
 	if o.MaxKeys == 0 {

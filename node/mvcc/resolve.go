@@ -162,7 +162,8 @@ func commitIntent(it *storage.Iterator, w storage.Writer, key keys.Key, in *inte
 	if kept == nil && ts == in.txn.WriteTimestamp { // the version stands already
 		return w.Delete(key)
 	}
-	value, tombstone := []byte(nil), in.tombstone
+	var value []byte
+	tombstone := in.tombstone
 	if kept != nil {
 		value, tombstone = kept.value, kept.tombstone
 	} else {

@@ -12,7 +12,7 @@ import (
 func TestContain(t *testing.T) {
 	err := Run(func() error {
 		var none []int
-		return errors.New(string(rune(none[len(none)])))
+		return errors.New(string(rune(none[len(none)]))) //nolint:gocritic // it is meant to panic
 	})
 	require.EqualError(t, err, "internal error: runtime error: index out of range [0] with length 0")
 	require.Contains(t, string(Of(err).Stack), "TestContain")

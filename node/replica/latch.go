@@ -52,7 +52,7 @@ func (x *request) acquire() error {
 				x.doneScan()
 				x.doneScan = nil
 			}
-			if err := latches.Wait(&x.guardBuf, x.ctx, x.t.over); err != nil {
+			if err := latches.Wait(x.ctx, &x.guardBuf, x.t.over); err != nil {
 				return err
 			}
 			if back {

@@ -99,7 +99,7 @@ func (k *conn) fail(err error) {
 	k.mu.Unlock()
 	k.cancel()
 	k.c.Close()
-	lost := fmt.Errorf("%w (n%d, %s): %v", ErrConnLost, k.peer, k.class, err)
+	lost := fmt.Errorf("%w (n%d, %s): %v", ErrConnLost, k.peer, k.class, err) //nolint:errorlint // the cause is only text: callers must not match it
 	if k.t.ctx.Err() != nil {
 		lost = ErrClosed
 	}
@@ -114,7 +114,7 @@ func (k *conn) post(f *frame, limit int, inline bool) error {
 	k.mu.Lock()
 	if k.dead != nil {
 		k.mu.Unlock()
-		return fmt.Errorf("%w: %v", ErrUnreachable, k.dead)
+		return fmt.Errorf("%w: %v", ErrUnreachable, k.dead) //nolint:errorlint // the cause is only text: callers must not match it
 	}
 	if len(k.buf) > limit {
 		n := len(k.buf)
@@ -263,7 +263,7 @@ func (k *conn) call(ctx context.Context, method Method, payload []byte) ([]byte,
 		if err == nil {
 			err = fmt.Errorf("%d bytes are queued (%s), the limit is %d", n, k.class, k.t.cfg.MaxQueueBytes)
 		}
-		return nil, fmt.Errorf("%w: n%d: %v", ErrUnreachable, k.peer, err)
+		return nil, fmt.Errorf("%w: n%d: %v", ErrUnreachable, k.peer, err) //nolint:errorlint // the cause is only text: callers must not match it
 	}
 	k.nextID++
 	f.id = k.nextID

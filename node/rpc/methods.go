@@ -33,6 +33,7 @@ func (c Class) String() string {
 // reuse or renumber one.
 type Method uint16
 
+// The methods, in groups by who handles them.
 const (
 	// MethodHeartbeat and MethodHeartbeatAck belong to package liveness.
 	MethodHeartbeat    Method = 1
@@ -42,16 +43,17 @@ const (
 
 	// Raft, handled by Router. RaftHeartbeat is an AppendEntries without entries: it may
 	// wait up to TCPConfig.LazyDelay to share a write with other frames.
+
 	MethodRaftAppend     Method = 10
 	MethodRaftHeartbeat  Method = 11
 	MethodRaftVote       Method = 12
 	MethodRaftPreVote    Method = 13
-	MethodRaftTimeoutNow Method = 14
-	// 15 was an InstallSnapshot for data that had arrived before.
-	MethodRaftNudge   Method = 16 // empty AppendEntries of many ranges
-	MethodRaftRelease Method = 17 // a former leader's lease is over
+	MethodRaftTimeoutNow Method = 14 // 15 was an InstallSnapshot for data that had arrived before
+	MethodRaftNudge      Method = 16 // empty AppendEntries of many ranges
+	MethodRaftRelease    Method = 17 // a former leader's lease is over
 
 	// Snapshots, handled by the store (Bulk).
+
 	MethodSnapshotBegin Method = 20
 	MethodSnapshotChunk Method = 21
 	MethodSnapshotEnd   Method = 22
@@ -63,6 +65,7 @@ const (
 	MethodKVRangeLookup Method = 31
 
 	// Node directory and cluster events.
+
 	MethodDirectoryGet    Method = 40
 	MethodDirectoryUpdate Method = 41
 	// MethodDirectoryAnnounce exchanges directories with whoever listens at an address
@@ -72,6 +75,7 @@ const (
 	MethodClusterVersion Method = 43
 
 	// Founding and joining (SAFETY S28): callable without an identity, by CallAddr.
+
 	MethodInitPropose Method = 50
 	MethodInitCommit  Method = 51
 	MethodInitStatus  Method = 52
@@ -81,6 +85,7 @@ const (
 	MethodInitPending Method = 55
 
 	// Replica administration, handled by the store.
+
 	MethodAdmin         Method = 60
 	MethodReplicaCreate Method = 61
 	MethodReplicaRemove Method = 62
@@ -106,12 +111,14 @@ const (
 	MethodClock Method = 78
 
 	// SQL: cancel requests, schema leases, sessions of other nodes.
+
 	MethodSQLCancel Method = 70
 	MethodSQLSchema Method = 71
 	MethodSQLStatus Method = 72
 
 	// Recovery after the loss of quorums for good (package host): callable without an identity, by
 	// CallAddr; the caller needs a node's certificate all the same.
+
 	MethodRecoveryInventory Method = 80
 	MethodRecoveryStage     Method = 81
 	MethodRecoveryStep      Method = 82

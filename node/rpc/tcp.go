@@ -365,7 +365,7 @@ func (t *TCP) connTo(ctx context.Context, to keys.NodeID, class Class) (*conn, e
 		if wait == nil {
 			err := l.lastErr
 			l.mu.Unlock()
-			return nil, fmt.Errorf("%w: n%d: %v", ErrUnreachable, to, err)
+			return nil, fmt.Errorf("%w: n%d: %v", ErrUnreachable, to, err) //nolint:errorlint // the cause is only text: callers must not match it
 		}
 		l.mu.Unlock()
 		select {

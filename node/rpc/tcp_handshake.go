@@ -79,7 +79,7 @@ func (t *TCP) connect(ctx context.Context, addr string, h *hello) (net.Conn, hel
 	defer t.untrackRaw(c)
 	deadline, _ := ctx.Deadline()
 	_ = c.SetDeadline(deadline)
-	var s net.Conn = c
+	s := c
 	if t.cfg.ClientTLS != nil {
 		cfg := t.cfg.ClientTLS.Clone()
 		if cfg.ServerName == "" && !cfg.InsecureSkipVerify {
@@ -286,7 +286,7 @@ func (t *TCP) refusalLevel() slog.Level {
 func (t *TCP) greet(c net.Conn) (*conn, error) {
 	deadline := time.Now().Add(t.cfg.ConnectTimeout)
 	_ = c.SetDeadline(deadline)
-	var s net.Conn = c
+	s := c
 	if t.cfg.ServerTLS != nil {
 		tc := tls.Server(c, t.cfg.ServerTLS)
 		ctx, cancel := context.WithDeadline(t.ctx, deadline)

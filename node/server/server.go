@@ -292,7 +292,7 @@ func (s *Server) freeDisk() (int64, error) {
 	if err := syscall.Statfs(s.cfg.StoreDir, &st); err != nil {
 		return 0, err
 	}
-	return int64(st.Bavail) * int64(st.Bsize), nil
+	return int64(st.Bavail) * int64(st.Bsize), nil //nolint:unconvert // the type of Bsize depends on the system
 }
 
 // tellSchemaChange lets the other nodes look at the catalog at once: a schema change waits

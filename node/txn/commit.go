@@ -35,7 +35,7 @@ func (t *Txn) Commit(ctx context.Context) error {
 	defer cancel()
 	ts, err := t.commitWrites(prepare)
 	if err != nil {
-		if _, ambiguous := err.(*kv.AmbiguousError); ambiguous {
+		if _, ambiguous := err.(*kv.AmbiguousError); ambiguous { //nolint:errorlint // exact: see kv.PartialError
 			t.db.met.ambiguous.Inc()
 			t.state = unknown
 			t.db.hb.remove(t)
@@ -153,7 +153,7 @@ func (t *Txn) commitWrites(ctx context.Context) (hlc.Timestamp, error) {
 		default:
 			return t.commitExplicit(ctx, plan.reqs)
 		}
-		switch e := err.(type) {
+		switch e := err.(type) { //nolint:errorlint // exact: see kv.PartialError
 		case nil:
 			t.db.met.onePhase.Inc()
 			return ts, nil
@@ -199,7 +199,7 @@ const plantedAhead = 50 * time.Millisecond
 func (t *Txn) prepareTimestamp(ctx context.Context) error {
 	free := t.txn.Isolation != kv.Serializable
 	if !free {
-		spans, _ := t.uncovered(nil)
+		spans, _ := t.uncovered()
 		free = len(spans) == 0
 	}
 	if free && !t.everFlushed {
@@ -280,7 +280,7 @@ func (t *Txn) readsIn(bounds keys.Span) ([]keys.Span, bool) {
 	if t.txn.Isolation != kv.Serializable {
 		return nil, true
 	}
-	spans, _ := t.uncovered(nil)
+	spans, _ := t.uncovered()
 	if len(spans) > MaxInFlight {
 		return nil, false
 	}
@@ -370,11 +370,11 @@ func (t *Txn) commitExplicit(ctx context.Context, reqs []kv.Request) (hlc.Timest
 			t.db.met.explicit.Inc()
 			return resp.CommitTimestamp, nil
 		}
-		if _, ambiguous := err.(*kv.AmbiguousError); ambiguous {
+		if _, ambiguous := err.(*kv.AmbiguousError); ambiguous { //nolint:errorlint // exact: see kv.PartialError
 			return t.settleExplicit(ctx, &p, err)
 		}
-		old, tooOld := err.(*kv.WriteTooOldError)
-		retry, isRetry := err.(*kv.RetryError)
+		old, tooOld := err.(*kv.WriteTooOldError) //nolint:errorlint // exact: see kv.PartialError
+		retry, isRetry := err.(*kv.RetryError)    //nolint:errorlint // exact: see kv.PartialError
 		if try >= 10 || !(tooOld || isRetry && movable(retry)) {
 			return hlc.Timestamp{}, t.fail(ctx, err)
 		}

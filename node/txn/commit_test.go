@@ -55,7 +55,7 @@ func TestCancelDoesNotReachCommit(t *testing.T) {
 // TestCancelStopsCommitBefore: what comes before the batch that may commit ends with the
 // statement, at once, and nothing of the transaction happens. After it, the outcome is told.
 func TestCancelStopsCommitBefore(t *testing.T) {
-	has := func(ba *kv.BatchRequest, text string) bool { return strings.Contains(describe(ba, nil, nil), text) }
+	has := func(ba *kv.BatchRequest, text string) bool { return strings.Contains(describe(ba, nil), text) }
 	for _, c := range []struct {
 		name, at string // the batch during which the statement is canceled
 		explicit bool
@@ -73,14 +73,14 @@ func TestCancelStopsCommitBefore(t *testing.T) {
 				ctx, cancel := context.WithCancel(context.Background())
 				defer cancel()
 				// A read that a move of the timestamp refreshes, and a reader that makes it move.
-				tx, other := db.NewTxn(Options{}), db.NewTxn(Options{})
+				tx := db.NewTxn(Options{})
 				_, err := tx.Get(ctx, keys.Key("a"), ReadOptions{})
 				require.NoError(t, err)
 				for _, k := range []string{"b", "x"} {
 					require.NoError(t, tx.Put(ctx, keys.Key(k), []byte("1"), kv.Condition{}))
 				}
 				if c.at == "Refresh" {
-					other = db.NewTxn(Options{})
+					other := db.NewTxn(Options{})
 					_, err = other.Get(ctx, keys.Key("x"), ReadOptions{})
 					require.NoError(t, err)
 					if !c.explicit {
@@ -123,10 +123,10 @@ func TestCommitLockTimeout(t *testing.T) {
 		want := commitLockTimeout
 		f.before = func(ba *kv.BatchRequest) error {
 			// An EndTxn alone makes explicit, in the background, what has committed: it meets no lock.
-			if ba.Txn != nil && len(ba.Requests) > 1 && strings.Contains(describe(ba, nil, nil), "EndTxn") {
+			if ba.Txn != nil && len(ba.Requests) > 1 && strings.Contains(describe(ba, nil), "EndTxn") {
 				commits.Add(1)
 				if ba.LockTimeout != want {
-					t.Errorf("%s waits %s for a lock", describe(ba, nil, nil), ba.LockTimeout)
+					t.Errorf("%s waits %s for a lock", describe(ba, nil), ba.LockTimeout)
 				}
 			}
 			return nil

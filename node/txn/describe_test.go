@@ -9,7 +9,7 @@ import (
 )
 
 // describe prints a batch for scenario files.
-func describe(ba *kv.BatchRequest, br *kv.BatchResponse, err error) string {
+func describe(ba *kv.BatchRequest, err error) string {
 	var b strings.Builder
 	for i, req := range ba.Requests {
 		if i > 0 {

@@ -87,7 +87,7 @@ func (l look) free(t *testing.T, h *house) bool {
 		row, err = tx.Get(t.Context(), key, txn.ReadOptions{Lock: kv.LockExclusive, Wait: l.wait})
 		got = row.Exists
 	}
-	if _, conflict := err.(*kv.LockConflictError); !conflict {
+	if _, conflict := err.(*kv.LockConflictError); !conflict { //nolint:errorlint // a transaction returns bare errors
 		require.NoError(t, err)
 	}
 	return got

@@ -99,7 +99,7 @@ func (t *Txn) proveLocks(ctx context.Context, bounds keys.Span) error {
 	}
 	br, err := t.db.sender.Send(ctx, &kv.BatchRequest{Requests: ask})
 	if err != nil {
-		if _, unknown := err.(*kv.InvalidRequestError); !unknown {
+		if _, unknown := err.(*kv.InvalidRequestError); !unknown { //nolint:errorlint // exact: see kv.PartialError
 			return t.fail(ctx, err)
 		}
 		br = &kv.BatchResponse{}

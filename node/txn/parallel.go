@@ -107,8 +107,8 @@ func staged(res, other *kv.BatchResponse) (hlc.Timestamp, bool) {
 // the record while it was STAGING finds that it is not any more, and decides nothing.
 func (t *Txn) recover(ctx context.Context, p *kv.Txn, reqs []kv.Request, inFlight []kv.InFlightWrite, endErr, otherErr error) (hlc.Timestamp, error) {
 	t.db.met.recoveries.Inc()
-	_, endUnknown := endErr.(*kv.AmbiguousError)
-	_, otherUnknown := otherErr.(*kv.AmbiguousError)
+	_, endUnknown := endErr.(*kv.AmbiguousError)     //nolint:errorlint // exact: see kv.PartialError
+	_, otherUnknown := otherErr.(*kv.AmbiguousError) //nolint:errorlint // exact: see kv.PartialError
 	// Without any error a write seems to have landed too high; only the record can tell.
 	inDoubt := endUnknown || otherUnknown || (endErr == nil && otherErr == nil)
 	unknownErr := &kv.AmbiguousError{Detail: "the outcome of a parallel commit was not found in time"}
@@ -134,7 +134,7 @@ func (t *Txn) recover(ctx context.Context, p *kv.Txn, reqs []kv.Request, inFligh
 			return hlc.Timestamp{}, t.fail(ctx, worstOf(endErr, otherErr))
 		}
 		for _, e := range []error{endErr, otherErr} {
-			if old, ok := e.(*kv.WriteTooOldError); ok {
+			if old, ok := e.(*kv.WriteTooOldError); ok { //nolint:errorlint // exact: see kv.PartialError
 				t.forwardWrite(old.Actual.Next())
 			}
 		}
@@ -167,7 +167,7 @@ func movable(err error) bool {
 // failed. The transaction's ID is not used again.
 func (t *Txn) parallelFailed(ctx context.Context, errs ...error) error {
 	worst := worstOf(errs...)
-	switch worst.(type) {
+	switch worst.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case nil:
 		worst = &kv.RetryError{Reason: kv.RetrySerializable, Detail: "a read moved a write above the commit timestamp"}
 	case *kv.WriteTooOldError, *kv.UncertaintyError, *kv.RetryError:

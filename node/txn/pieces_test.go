@@ -256,7 +256,7 @@ func TestFlushDeadlockInOneOfTwoRanges(t *testing.T) {
 		case <-time.After(10 * time.Second):
 			t.Error("the victim of a deadlock still waits")
 			_ = idle.Rollback(t.Context())
-			<-flushed
+			<-flushed //nolint:errcheck // only waits for its end
 		}
 		require.NoError(t, victim.Rollback(t.Context()))
 		require.NoError(t, <-waits)

@@ -497,7 +497,7 @@ func (t *Txn) send(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchResponse,
 }
 
 func (t *Txn) unpack(err error) error {
-	if part, ok := err.(*kv.PartialError); ok {
+	if part, ok := err.(*kv.PartialError); ok { //nolint:errorlint // exact: see kv.PartialError
 		t.forwardWrite(part.WriteTimestamp)
 		t.unanswered = t.unanswered || part.Unanswered
 		return part.Err
@@ -517,7 +517,7 @@ func (t *Txn) learn(p *kv.Txn) {
 // returns what the caller gets.
 func (t *Txn) move(ctx context.Context, err error, moves int) error {
 	var to hlc.Timestamp
-	switch e := err.(type) {
+	switch e := err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case *kv.WriteTooOldError:
 		if t.txn.Isolation == kv.Snapshot && !t.reads.empty() {
 			return t.fail(ctx, err)
@@ -538,7 +538,7 @@ func (t *Txn) move(ctx context.Context, err error, moves int) error {
 func (t *Txn) moveTo(ctx context.Context, to hlc.Timestamp) error {
 	from := t.txn.ReadTimestamp
 	if from.Less(to) {
-		spans, left := t.uncovered(nil)
+		spans, left := t.uncovered()
 		if len(spans) > 0 {
 			if err := t.sendRefresh(ctx, spans, from, to); err != nil {
 				return err

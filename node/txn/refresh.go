@@ -44,7 +44,7 @@ func (t *Txn) refreshAtServer(ctx context.Context, reqs []kv.Request) []keys.Spa
 	if err != nil {
 		return nil
 	}
-	spans, _ := t.uncovered(nil)
+	spans, _ := t.uncovered()
 	for _, s := range spans {
 		if !within(bounds, s) {
 			return nil
@@ -74,7 +74,7 @@ func (t *Txn) isCovered(s keys.Span) bool {
 
 // uncovered returns the read spans that no buffered condition covers (see the package
 // comment), and whether some were left out.
-func (t *Txn) uncovered(out []keys.Span) (_ []keys.Span, left bool) {
+func (t *Txn) uncovered() (out []keys.Span, left bool) {
 	if t.buf.empty() {
 		return t.reads.list, false
 	}
@@ -147,7 +147,7 @@ func (t *Txn) sendRefreshes(ctx context.Context, reqs []kv.Request, to hlc.Times
 		t.learn(br.Txn)
 		return nil
 	}
-	switch err.(type) {
+	switch err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case *kv.RetryError, *kv.WriteTooOldError, *kv.UncertaintyError:
 		t.db.met.refreshFailed.Inc()
 		reason := kv.RetrySerializable

@@ -87,7 +87,7 @@ func (s *scenario) injected(ba *kv.BatchRequest, applied bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for i, f := range s.fails {
-		if f.applied == applied && strings.Contains(describe(ba, nil, nil), f.on) {
+		if f.applied == applied && strings.Contains(describe(ba, nil), f.on) {
 			s.fails = append(s.fails[:i:i], s.fails[i+1:]...)
 			return f.err
 		}
@@ -126,7 +126,9 @@ func (s *scenario) command(t *testing.T, d *datadriven.TestData) string {
 		}
 		cfg := Config{Sender: s.f, Clock: s.clock}
 		if b := arg("buffer"); b != "" {
-			fmt.Sscan(b, &cfg.BufferLimit)
+			if _, err := fmt.Sscan(b, &cfg.BufferLimit); err != nil {
+				return err.Error()
+			}
 		}
 		s.db = NewDB(cfg)
 		s.txns, s.saves, s.seen, s.fails = map[string]*Txn{}, map[string]Savepoint{}, map[string]hlc.Timestamp{}, nil
@@ -171,7 +173,9 @@ func (s *scenario) command(t *testing.T, d *datadriven.TestData) string {
 		}
 		times := 1
 		if n := arg("times"); n != "" {
-			fmt.Sscan(n, &times)
+			if _, err := fmt.Sscan(n, &times); err != nil {
+				return err.Error()
+			}
 		}
 		for range times {
 			s.fails = append(s.fails, f)
@@ -204,7 +208,7 @@ func (s *scenario) op(t *Txn, w []string) string {
 			return "ok"
 		}
 		out := fmt.Sprintf("%T", err)
-		if r, ok := err.(*kv.RetryError); ok {
+		if r, ok := err.(*kv.RetryError); ok { //nolint:errorlint // a transaction returns bare errors
 			out += " (" + r.Reason.String() + ")"
 		}
 		return strings.TrimPrefix(out, "*kv.")
@@ -236,7 +240,9 @@ func (s *scenario) op(t *Txn, w []string) string {
 		a, b, _ := strings.Cut(w[1], "-")
 		opts := ScanOptions{Reverse: has("rev")}
 		if n := w[len(w)-1]; n[0] >= '0' && n[0] <= '9' {
-			fmt.Sscan(n, &opts.MaxRows)
+			if _, err := fmt.Sscan(n, &opts.MaxRows); err != nil {
+				return err.Error()
+			}
 		}
 		r, err := t.Scan(ctx, keys.Span{Key: keys.Key(a), EndKey: keys.Key(b)}, opts)
 		if err != nil {

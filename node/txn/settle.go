@@ -179,7 +179,7 @@ func (t *Txn) sendLocking(ctx context.Context, ba *kv.BatchRequest, uncertain hl
 		}
 		// A batch over several ranges does not move by itself. The rows that it has locked so far
 		// stay as they are.
-		switch e := err.(type) {
+		switch e := err.(type) { //nolint:errorlint // exact: see kv.PartialError
 		case *kv.WriteTooOldError:
 			t.lockTimestamp.Forward(e.Actual.Next().Max(t.db.clock.Now()))
 		case *kv.UncertaintyError:

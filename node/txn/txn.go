@@ -240,7 +240,7 @@ func (t *Txn) anchorAt(key keys.Key) {
 // fail turns an error of a batch that can't have committed into what the caller sees, and
 // remembers those that break the transaction.
 func (t *Txn) fail(ctx context.Context, err error) error {
-	switch e := err.(type) {
+	switch e := err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case *kv.WriteTooOldError:
 		err = &kv.RetryError{Reason: kv.RetryWriteTooOld, Detail: e.Error()}
 	case *kv.UncertaintyError:
@@ -284,7 +284,7 @@ func (t *Txn) RollbackTo(ctx context.Context, sp Savepoint) error {
 	if sp.id != t.txn.ID || sp.epoch != t.txn.Epoch {
 		return &kv.InvalidRequestError{Detail: "the savepoint is from before the transaction was restarted"}
 	}
-	switch t.err.(type) {
+	switch t.err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case *kv.RetryError, *kv.DeadlockError:
 		t.err = nil
 	}
@@ -394,7 +394,7 @@ func (t *Txn) ignore(r kv.SeqRange) {
 		}
 		r.Start, r.End = min(r.Start, o.Start), max(r.End, o.End)
 	}
-	t.txn.IgnoredSeqs = append(kept, r)
+	t.txn.IgnoredSeqs = append(kept, r) //nolint:gocritic // kept replaces the list
 	t.changed()
 }
 
@@ -404,7 +404,7 @@ func (t *Txn) CanRetryStatement() bool {
 	if t.state != active || t.txn.Isolation != kv.ReadCommitted {
 		return false
 	}
-	_, retry := t.err.(*kv.RetryError)
+	_, retry := t.err.(*kv.RetryError) //nolint:errorlint // exact: see kv.PartialError
 	return retry || t.err == nil
 }
 
@@ -433,7 +433,7 @@ func (t *Txn) RestartStatement(ctx context.Context) error {
 // wrote remains. Its locks do, unless it was aborted.
 func (t *Txn) Restart() {
 	t.db.met.restarts.Inc()
-	_, retry := t.err.(*kv.RetryError)
+	_, retry := t.err.(*kv.RetryError) //nolint:errorlint // exact: see kv.PartialError
 	if t.state != active || (!retry && t.err != nil) || t.abortedID.Load() != nil {
 		// Aborted, or the victim of a deadlock: others wait for its locks.
 		t.release()

@@ -125,7 +125,7 @@ func (t *Txn) findLanded(ctx context.Context, seq int32) error {
 		}
 		n := t.piece(reqs[:min(most, len(reqs))], 0)
 		br, err := t.send(ctx, &kv.BatchRequest{Header: kv.Header{Txn: t.proto(t.seq), WaitPolicy: kv.WaitError}, Requests: reqs[:n]})
-		switch err.(type) {
+		switch err.(type) { //nolint:errorlint // exact: see kv.PartialError
 		case nil:
 			t.learn(br.Txn)
 			most = 2 * n
@@ -251,10 +251,10 @@ func (t *Txn) sendPieces(ctx context.Context, reqs []kv.Request, done int, lockW
 
 // mayRepeat reports whether writes that were answered with err may succeed when they are sent again.
 func mayRepeat(err error) bool {
-	if part, ok := err.(*kv.PartialError); ok {
+	if part, ok := err.(*kv.PartialError); ok { //nolint:errorlint // exact: see kv.PartialError
 		err = part.Err
 	}
-	switch err.(type) {
+	switch err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case nil, *kv.WriteTooOldError, *kv.UncertaintyError, *kv.AmbiguousError:
 		return true
 	}
@@ -310,13 +310,13 @@ func (t *Txn) sendWrites(ctx context.Context, reqs []kv.Request, lockWait time.D
 			}
 		}
 		t.lostAnswer(err)
-		if lost, ok := err.(*kv.AmbiguousError); ok && ctx.Err() == nil {
+		if lost, ok := err.(*kv.AmbiguousError); ok && ctx.Err() == nil { //nolint:errorlint // exact: see kv.PartialError
 			if unknown++; unknown <= maxRepeats && time.Since(start) < repeatFor {
 				continue
 			}
 			return t.fail(ctx, &kv.UnavailableError{Waited: time.Since(start), Detail: lost.Detail})
 		}
-		if old, ok := err.(*kv.WriteTooOldError); ok && moves < maxMoves && t.txn.Isolation == kv.ReadCommitted {
+		if old, ok := err.(*kv.WriteTooOldError); ok && moves < maxMoves && t.txn.Isolation == kv.ReadCommitted { //nolint:errorlint // exact: see kv.PartialError
 			// A blind write in READ COMMITTED goes above what is there.
 			t.forwardWrite(old.Actual.Next())
 			continue
@@ -329,7 +329,7 @@ func (t *Txn) sendWrites(ctx context.Context, reqs []kv.Request, lockWait time.D
 
 // lostAnswer notes that intents may lie where the transaction does not know.
 func (t *Txn) lostAnswer(err error) {
-	if _, lost := err.(*kv.AmbiguousError); lost {
+	if _, lost := err.(*kv.AmbiguousError); lost { //nolint:errorlint // exact: see kv.PartialError
 		t.unanswered = true
 	}
 }

@@ -159,8 +159,8 @@ func TestWriteThatWasNeverSent(t *testing.T) {
 			<-ctx.Done()
 			return nil, &NotSentError{Err: ctx.Err()}
 		})
-		c.setDown(2, true)
-		c.setDown(3, true)
+		c.setDown(2)
+		c.setDown(3)
 		_, err = send(d, put("a", "1"))
 		require.ErrorAs(t, err, new(*kv.UnavailableError))
 	})
@@ -216,7 +216,7 @@ func TestCancelledWrite(t *testing.T) {
 		_, err = d.Send(ctx, &kv.BatchRequest{Requests: []kv.Request{put("a", "1")}})
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 
-		c.setDown(2, true) // hangs; nobody has noticed
+		c.setDown(2) // hangs; nobody has noticed
 		c.rangeOf("a").leaseholder = 2
 		d.cfg.Local, d.cfg.Alive = node{c, 1}, func(keys.NodeID) bool { return true }
 		d.calls.alive = d.cfg.Alive
@@ -250,7 +250,7 @@ func TestPiecesEndEarly(t *testing.T) {
 			bubble(t, []string{"k5"}, func(t *testing.T, cl *cluster, d *DistSender) {
 				_, err := send(d, get("k1"), get("k7"))
 				require.NoError(t, err)
-				cl.setDown(2, true) // waits until it is canceled
+				cl.setDown(2) // waits until it is canceled
 				d.cfg.Alive = func(keys.NodeID) bool { return true }
 				d.calls.alive = d.cfg.Alive
 				d.cfg.Local = senderFunc(func(context.Context, *kv.BatchRequest) (*kv.BatchResponse, error) {

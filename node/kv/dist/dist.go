@@ -80,7 +80,7 @@ type Config struct {
 
 // DistSender implements kv.Sender over all ranges of the cluster. It is safe for
 // concurrent use and holds no goroutine of its own.
-type DistSender struct {
+type DistSender struct { //nolint:revive // Sender would be confused with kv.Sender, which it implements
 	cfg     Config
 	cache   *rangeCache
 	calls   calls

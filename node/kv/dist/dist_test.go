@@ -54,14 +54,13 @@ func newCluster(splits ...string) *cluster {
 	return c
 }
 
-func (c *cluster) add(id keys.RangeID, start, end keys.Key, leaseholder keys.NodeID) *testRange {
+func (c *cluster) add(id keys.RangeID, start, end keys.Key, leaseholder keys.NodeID) {
 	r := &testRange{leaseholder: leaseholder, commands: map[[16]byte]bool{}, desc: kv.RangeDescriptor{
 		RangeID: id, Start: start, End: end, Generation: 1,
 		Replicas: []kv.ReplicaDescriptor{{Node: 1, Replica: 1}, {Node: 2, Replica: 2}, {Node: 3, Replica: 3}},
 	}}
 	c.ranges = append(c.ranges, r)
 	c.data[string(keys.Meta(end))] = kv.EncodeRangeDescriptor(nil, &r.desc)
-	return r
 }
 
 // split splits the range that holds k. Meta learns of it only if told.
@@ -98,10 +97,10 @@ func (c *cluster) rangeOf(k string) *testRange {
 	return nil
 }
 
-func (c *cluster) setDown(node keys.NodeID, down bool) {
+func (c *cluster) setDown(node keys.NodeID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.down[node] = down
+	c.down[node] = true
 }
 
 func (c *cluster) isDown(node keys.NodeID) bool {
@@ -409,7 +408,7 @@ func TestDeadNode(t *testing.T) {
 			c.mu.Lock()
 			r.leaseholder = 3
 			c.mu.Unlock()
-			c.setDown(2, true)
+			c.setDown(2)
 			d.NodeDown(2)
 		}()
 		d.cfg.Caller = abandoning{d.cfg.Caller}
@@ -447,7 +446,7 @@ func TestSweepFindsDeadNode(t *testing.T) {
 		c.rangeOf("a").leaseholder = 2
 		_, err := send(d, get("a"))
 		require.NoError(t, err)
-		c.setDown(2, true)
+		c.setDown(2)
 		var dead atomic.Bool
 		d.cfg.Alive = func(n keys.NodeID) bool { return n != 2 || !dead.Load() }
 		d.calls.alive = d.cfg.Alive

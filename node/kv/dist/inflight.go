@@ -67,7 +67,7 @@ func (c *calls) done(cl *call) {
 }
 
 // down reports whether the call was ended because its node died.
-func (cl *call) down() bool { return context.Cause(cl.ctx) == errNodeDown }
+func (cl *call) down() bool { return errors.Is(context.Cause(cl.ctx), errNodeDown) }
 
 func (c *calls) sweep() {
 	c.mu.Lock()

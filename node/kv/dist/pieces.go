@@ -184,10 +184,10 @@ func endsEarly(ba *kv.BatchRequest) bool {
 
 // refused reports whether a piece failed with an answer that a later timestamp or another try does not change.
 func refused(err error) bool {
-	if part, ok := err.(*kv.PartialError); ok {
+	if part, ok := err.(*kv.PartialError); ok { //nolint:errorlint // exact: see kv.PartialError
 		err = part.Err
 	}
-	switch err.(type) {
+	switch err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case nil, *kv.WriteTooOldError, *kv.UncertaintyError, *kv.AmbiguousError:
 		return false
 	}
@@ -243,6 +243,7 @@ func merge(ba *kv.BatchRequest, pieces []*piece) (*kv.BatchResponse, error) {
 	early, unanswered := endsEarly(ba), false
 	for _, p := range pieces {
 		err := p.err
+		//nolint:errorlint // exact: see kv.PartialError
 		if part, cut := err.(*kv.PartialError); cut { // its range had been split
 			err = part.Err
 			landed.Forward(part.WriteTimestamp)
@@ -303,7 +304,7 @@ func weight(err error, early bool) int {
 }
 
 func isUnknown(err error) bool {
-	_, unknown := err.(*kv.AmbiguousError)
+	_, unknown := err.(*kv.AmbiguousError) //nolint:errorlint // exact: see kv.PartialError
 	return unknown
 }
 

@@ -225,7 +225,7 @@ func saysNothingOfEarlierTries(err error) bool {
 // isKVError reports whether err is an answer of a range.
 func isKVError(err error) bool {
 	for ; err != nil; err = errors.Unwrap(err) {
-		switch err.(type) {
+		switch err.(type) { //nolint:errorlint // the loop unwraps
 		case *kv.WriteTooOldError, *kv.UncertaintyError, *kv.RetryError, *kv.AbortedError, *kv.DeadlockError,
 			*kv.ConditionFailedError, *kv.LockConflictError, *kv.AmbiguousError, *kv.CommandExpiredError, *kv.BelowGCThresholdError,
 			*kv.DiskFullError, *kv.UnavailableError, *kv.InvalidRequestError, *kv.InternalError, *kv.OnePhaseError,

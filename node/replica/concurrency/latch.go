@@ -77,13 +77,13 @@ func NewLatches() *Latches {
 // fails with the context's error, or ErrClosed when closed is. The spans' keys must not
 // change until Release.
 func (l *Latches) Acquire(ctx context.Context, closed <-chan struct{}, spans []LatchSpan) (*LatchGuard, error) {
-	return l.AcquireInto(new(LatchGuard), ctx, closed, spans)
+	return l.AcquireInto(ctx, new(LatchGuard), closed, spans)
 }
 
 // AcquireInto is Acquire with the caller's memory for the guard: a zero one.
-func (l *Latches) AcquireInto(g *LatchGuard, ctx context.Context, closed <-chan struct{}, spans []LatchSpan) (*LatchGuard, error) {
+func (l *Latches) AcquireInto(ctx context.Context, g *LatchGuard, closed <-chan struct{}, spans []LatchSpan) (*LatchGuard, error) {
 	if l.Enter(g, spans) {
-		if err := l.Wait(g, ctx, closed); err != nil {
+		if err := l.Wait(ctx, g, closed); err != nil {
 			return nil, err
 		}
 	}
@@ -91,7 +91,7 @@ func (l *Latches) AcquireInto(g *LatchGuard, ctx context.Context, closed <-chan 
 }
 
 // Wait waits for the latches that Enter asked for. After an error they are released.
-func (l *Latches) Wait(g *LatchGuard, ctx context.Context, closed <-chan struct{}) error {
+func (l *Latches) Wait(ctx context.Context, g *LatchGuard, closed <-chan struct{}) error {
 	for _, c := range g.waitFor {
 		select {
 		case <-c:

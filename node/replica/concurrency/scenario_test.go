@@ -2,6 +2,7 @@ package concurrency
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sort"
 	"strings"
@@ -38,7 +39,6 @@ type scenario struct {
 	latches  *Latches
 	guards   map[string]*LatchGuard
 	waiting  map[string]func()
-	granted  chan string
 	locks    *LockTable
 	txns     map[string]*kv.TxnMeta
 	requests map[string]*Request
@@ -393,7 +393,7 @@ func TestLatchesUnderLoad(t *testing.T) {
 			t.Fatal("granted over an exclusive latch")
 		}
 		close(over)
-		if _, err := l.Acquire(context.Background(), over, []LatchSpan{{span("a"), Shared}}); err != ErrClosed {
+		if _, err := l.Acquire(context.Background(), over, []LatchSpan{{span("a"), Shared}}); !errors.Is(err, ErrClosed) {
 			t.Fatalf("got %v", err)
 		}
 		l.Release(g)

@@ -186,7 +186,7 @@ type writeTooOld struct{ *kv.WriteTooOldError }
 func (w writeTooOld) Unwrap() error { return w.WriteTooOldError }
 
 func unwrapMoved(err error) error {
-	if w, ok := err.(writeTooOld); ok {
+	if w, ok := err.(writeTooOld); ok { //nolint:errorlint // only the outermost error is unwrapped
 		return w.WriteTooOldError
 	}
 	return err
@@ -196,7 +196,7 @@ func unwrapMoved(err error) error {
 func (e *Env) move(ba *kv.BatchRequest, err error) bool {
 	var uncertain *kv.UncertaintyError
 	var tooOld *kv.WriteTooOldError
-	if w, ok := err.(writeTooOld); ok {
+	if w, ok := err.(writeTooOld); ok { //nolint:errorlint // set by this package, and never wrapped
 		return e.moveWrites(w.Actual.Next())
 	}
 	switch {
@@ -395,7 +395,7 @@ func (e *Env) one(req kv.Request, res *Result) (kv.Response, error) {
 	case *kv.EndTxnRequest:
 		return e.endTxn(r, res)
 	case *kv.HeartbeatTxnRequest:
-		return e.heartbeat(r, res)
+		return e.heartbeat(res)
 	case *kv.QueryIntentRequest:
 		return e.queryIntent(r, res)
 	case *kv.RecoverTxnRequest:

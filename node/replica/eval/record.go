@@ -74,7 +74,7 @@ func (e *Env) needTxn(what string) error {
 	return nil
 }
 
-func (e *Env) heartbeat(r *kv.HeartbeatTxnRequest, res *Result) (kv.Response, error) {
+func (e *Env) heartbeat(res *Result) (kv.Response, error) {
 	if err := e.needTxn("a heartbeat"); err != nil {
 		return nil, err
 	}

@@ -83,6 +83,6 @@ func TestLinearizable(t *testing.T) {
 		{Key: 1, Value: 2, Call: at(8), Return: at(9)},
 	}
 	require.NoError(t, Linearizable(ok, time.Minute))
-	stale := append(ok, RegisterOp{Key: 1, Value: 1, Call: at(10), Return: at(11)})
+	stale := append(ok, RegisterOp{Key: 1, Value: 1, Call: at(10), Return: at(11)}) //nolint:gocritic // ok is not used again
 	require.Error(t, Linearizable(stale, time.Minute))
 }

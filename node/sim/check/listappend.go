@@ -15,11 +15,11 @@ import (
 type Outcome uint8
 
 const (
-	// Committed: the client got success.
+	// Committed means that the client got success.
 	Committed Outcome = iota
-	// Aborted: the client was told that nothing happened.
+	// Aborted means that the client was told that nothing happened.
 	Aborted
-	// Unknown: the client does not know (SAFETY S12).
+	// Unknown means that the client does not know (SAFETY S12).
 	Unknown
 )
 
