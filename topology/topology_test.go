@@ -1,7 +1,6 @@
 package topology
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,8 +13,6 @@ func nodes(region, zone string, names ...string) Zone {
 	}
 	return z
 }
-
-var long = strings.Repeat("x", 64)
 
 func TestShared(t *testing.T) {
 	a := Locality{"eu", "a"}

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"testing"
 	"time"
@@ -49,7 +50,7 @@ func (w *uniqueKeys) step(cl *client) {
 	s.result = cl.transact(func(ctx context.Context, tx pgx.Tx) error {
 		if kind > 0 {
 			err := tx.QueryRow(ctx, "DELETE FROM "+w.name+" WHERE name = $1 RETURNING id", old).Scan(&freed)
-			if err == pgx.ErrNoRows {
+			if errors.Is(err, pgx.ErrNoRows) {
 				return errGiveUp
 			}
 			if err != nil {
@@ -257,7 +258,7 @@ func (w *jobQueue) work(cl *client) {
 	found := int64(1)
 	r := cl.transact(func(ctx context.Context, tx pgx.Tx) error {
 		err := tx.QueryRow(ctx, take).Scan(&job)
-		if err == pgx.ErrNoRows {
+		if errors.Is(err, pgx.ErrNoRows) {
 			return errGiveUp
 		}
 		if err != nil {

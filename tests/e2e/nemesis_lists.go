@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -69,7 +70,7 @@ func (w *lists) do(ctx context.Context, tx pgx.Tx, cl *client, op *check.Op) (er
 	if op.Append {
 		op.Value = int(cl.nextID())
 		_, err = tx.Exec(ctx, "INSERT INTO "+w.name+" AS l (k, v, newest) VALUES ($1, ARRAY[$2::bigint], $2) ON CONFLICT (k) DO UPDATE SET v = l.v || $2::bigint, newest = $2", op.Key, op.Value)
-	} else if err = tx.QueryRow(ctx, "SELECT v FROM "+w.name+" WHERE k = $1", op.Key).Scan(&op.List); err == pgx.ErrNoRows {
+	} else if err = tx.QueryRow(ctx, "SELECT v FROM "+w.name+" WHERE k = $1", op.Key).Scan(&op.List); errors.Is(err, pgx.ErrNoRows) {
 		err = nil
 	}
 	op.End = time.Now()

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -64,6 +63,6 @@ func (c *Cluster) Pgbench(t testing.TB, node, seconds int, args ...string) bench
 	if r.Processed == 0 {
 		t.Fatalf("pgbench %q got nothing done:\n%s", args, tail(r.Output, 20))
 	}
-	t.Log(fmt.Sprintf("pgbench %s: %d transactions in %d s, %d failed", strings.Join(args, " "), r.Processed, seconds, r.Failed))
+	t.Logf("pgbench %s: %d transactions in %d s, %d failed", strings.Join(args, " "), r.Processed, seconds, r.Failed)
 	return r
 }

@@ -27,12 +27,12 @@ func (c *Cluster) startPlace(t *testing.T, region, zone, store string) *process 
 }
 
 // tablePlace says where a table's ranges are: "lease zone in sorted zones", each once.
-func (c *Cluster) tablePlace(node int, table string) string {
+func (c *Cluster) tablePlace(table string) string {
 	type place struct {
 		Lease string
 		Zones []string
 	}
-	rows, err := view(c, node, func(ctx context.Context, conn *pgx.Conn) ([]place, error) {
+	rows, err := view(c, 1, func(ctx context.Context, conn *pgx.Conn) ([]place, error) {
 		return collect(ctx, conn, "SELECT coalesce(lease_zone, '?'), zones FROM atoll.ranges WHERE table_name = 'public."+table+"'",
 			func(r pgx.Rows, p *place) error { return r.Scan(&p.Lease, &p.Zones) })
 	})
@@ -108,7 +108,7 @@ func TestPlacementPolicies(t *testing.T) {
 	require.Contains(t, out, "everything is where the policy wants it")
 	const want = "us-d in us-b us-c us-d"
 	eventually(t, time.Minute, "the table is where its policy wants it", func() string {
-		if got := c.tablePlace(1, "pinned"); got != want {
+		if got := c.tablePlace("pinned"); got != want {
 			return got
 		}
 		return ""
@@ -135,10 +135,10 @@ func TestPlacementPolicies(t *testing.T) {
 		}
 		return ""
 	})
-	require.NotContains(t, c.tablePlace(1, "pinned"), "us-d in")
+	require.NotContains(t, c.tablePlace("pinned"), "us-d in")
 	d = c.startZone(t, "us-d", filepath.Join(dir, "d"))
 	eventually(t, 2*time.Minute, "the zone that is back has the leases", func() string {
-		if got := c.tablePlace(1, "pinned"); got != want {
+		if got := c.tablePlace("pinned"); got != want {
 			return got
 		}
 		return ""
@@ -152,7 +152,7 @@ func TestPlacementPolicies(t *testing.T) {
 		n := c.Int(t, 1, `SELECT count(*) FROM atoll.replicas JOIN atoll.ranges USING (range_id)
 			WHERE table_name = 'public.acked' AND zone = 'us-d' AND type = 'non-voter' AND array_length(zones, 1) = 4`)
 		if n == 0 {
-			return c.tablePlace(1, "acked")
+			return c.tablePlace("acked")
 		}
 		return ""
 	})
@@ -161,17 +161,17 @@ func TestPlacementPolicies(t *testing.T) {
 	eventually(t, time.Minute, "a table that was made later follows its database's policy", func() string {
 		if n := c.Int(t, 1, `SELECT count(*) FROM atoll.replicas JOIN atoll.ranges USING (range_id)
 			WHERE table_name = 'public.late' AND zone = 'us-d' AND type = 'non-voter'`); n == 0 {
-			return c.tablePlace(1, "late")
+			return c.tablePlace("late")
 		}
 		return ""
 	})
-	require.Equal(t, want, c.tablePlace(1, "pinned"), "its own policy is nearer than its database's")
+	require.Equal(t, want, c.tablePlace("pinned"), "its own policy is nearer than its database's")
 	c.Exec(t, 2, "ALTER TABLE pinned SET PLACEMENT POLICY DEFAULT", "DROP PLACEMENT POLICY far")
 	eventually(t, 2*time.Minute, "the table follows its database's policy", func() string {
 		n := c.Int(t, 1, `SELECT count(*) FROM atoll.replicas JOIN atoll.ranges USING (range_id)
 			WHERE table_name = 'public.pinned' AND (zone = 'us-d') = (type = 'non-voter') AND NOT (zone = 'us-d' AND has_lease)`)
 		if n != 16 {
-			return fmt.Sprintf("%d of 16 replicas are as they should be; %s", n, c.tablePlace(1, "pinned"))
+			return fmt.Sprintf("%d of 16 replicas are as they should be; %s", n, c.tablePlace("pinned"))
 		}
 		return ""
 	})
@@ -217,7 +217,7 @@ func TestPinnedToRegion(t *testing.T) {
 		"ALTER TABLE residents SET PLACEMENT POLICY in_eu", "ALTER TABLE residents_newest SET PLACEMENT POLICY in_eu")
 	placed := func() string {
 		for _, table := range []string{"residents", "residents_newest"} {
-			if got := c.tablePlace(1, table); !strings.HasSuffix(got, "in eu-a eu-b eu-c") || !strings.HasPrefix(got, "eu-") {
+			if got := c.tablePlace(table); !strings.HasSuffix(got, "in eu-a eu-b eu-c") || !strings.HasPrefix(got, "eu-") {
 				return table + ": " + got
 			}
 		}
@@ -233,7 +233,7 @@ func TestPinnedToRegion(t *testing.T) {
 	}
 	require.Zero(t, elsewhere())
 
-	victim := strings.Fields(c.tablePlace(1, "residents"))[0] // the zone that leads
+	victim := strings.Fields(c.tablePlace("residents"))[0] // the zone that leads
 	require.NoError(t, eu[victim].cmd.Process.Kill())
 	eu[victim].exit(t, 10*time.Second)
 	w.progress(t, 100, time.Minute)

@@ -23,7 +23,7 @@ func TestUsage(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"strat"}, 2, `unknown command "strat"`},
+		{[]string{"strat"}, 2, `unknown command "strat"`}, //nolint:misspell // a mistyped command
 		{[]string{"start", "--stor", "x"}, 2, "unknown flag: --stor"},
 		{[]string{"start"}, 2, "--locality"},
 		{start("--locality", "zone"), 2, `--locality "zone": "zone" is not key=value; write region=R,zone=Z`},

@@ -82,7 +82,7 @@ func (p *proxy) serve(c net.Conn) {
 	}
 	defer s.Close()
 	node := pgproto3.NewFrontend(s, s)
-	node.Send(startup.(pgproto3.FrontendMessage))
+	node.Send(startup)
 	if node.Flush() != nil || p.answer(s, node, client, "a login") != nil {
 		return
 	}

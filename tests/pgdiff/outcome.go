@@ -19,6 +19,7 @@ import (
 // Mode is the way a statement goes through the protocol.
 type Mode uint8
 
+// The values of Mode.
 const (
 	Simple Mode = iota
 	ExtendedText

@@ -57,10 +57,10 @@ func connect(t *testing.T) *pair {
 }
 
 // run runs a statement on both and says how the outcomes differ.
-func (p *pair) run(t *testing.T, mode Mode, how Compare, sql string, args ...[]byte) (got, want Outcome, diff string) {
+func (p *pair) run(t *testing.T, mode Mode, how Compare, sql string) (got, want Outcome, diff string) {
 	t.Helper()
 	start := time.Now()
-	got, err := p.atoll.Run(t.Context(), mode, sql, args...)
+	got, err := p.atoll.Run(t.Context(), mode, sql)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func (p *pair) run(t *testing.T, mode Mode, how Compare, sql string, args ...[]b
 		t.Logf("slow: %s: %s", d, sql)
 	}
 	start = time.Now()
-	if want, err = p.postgres.Run(t.Context(), mode, sql, args...); err != nil {
+	if want, err = p.postgres.Run(t.Context(), mode, sql); err != nil {
 		t.Fatal(err)
 	}
 	p.postgresTime += time.Since(start)

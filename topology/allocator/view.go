@@ -7,9 +7,10 @@ import (
 	"github.com/atolldb/atoll/topology/placement"
 )
 
-// NodeID and RangeID are what the node calls them.
 type (
-	NodeID  int32
+	// NodeID is what the node calls a node.
+	NodeID int32
+	// RangeID is what the node calls a range.
 	RangeID int64
 )
 

@@ -220,7 +220,7 @@ func (f *Cluster) Round() (allocator.Plan, error) {
 	if err != nil {
 		return allocator.Plan{}, err
 	}
-	plan := allocator.Plan{}
+	var plan allocator.Plan
 	if f.PerNode {
 		plan = f.planPerNode(a, v.Ranges)
 	} else {
