@@ -27,14 +27,14 @@ type Catalog interface {
 	Relation(ctx context.Context, database, schema, name string) (*Relation, error)
 }
 
-// Relation is what a name in FROM stands for; exactly one of the pointers is set.
+// Relation is what a name in FROM stands for; exactly one of the pointers is set, but for Index.
 type Relation struct {
 	Schema   string
 	Table    *catalog.Table
 	Virtual  logical.VirtualTable
 	Sequence *catalog.Sequence
 	View     *catalog.View
-	// Index is set for the name of an index.
+	// Index is set for the name of an index. Table is then the table that it belongs to.
 	Index *catalog.Index
 }
 

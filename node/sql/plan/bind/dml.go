@@ -26,8 +26,6 @@ func (b *Binder) target(v *ast.RangeVar, verb string, right catalog.Privilege) (
 		switch {
 		case rel.Sequence != nil:
 			return nil, b.errorf(-1, pgerrcode.WrongObjectType, "cannot change sequence \"%s\"", v.Relname)
-		case rel.Index != nil:
-			return nil, b.errorf(-1, pgerrcode.WrongObjectType, "cannot change index \"%s\"", v.Relname)
 		case rel.Virtual != nil:
 			return nil, b.errorf(-1, pgerrcode.InsufficientPrivilege, "permission denied for %s %s", "table", v.Relname)
 		}

@@ -99,6 +99,9 @@ func (b *Binder) relation(v *ast.RangeVar) (*Relation, error) {
 		}
 		return nil, e
 	}
+	if rel.Index != nil {
+		return nil, b.errorf(v.Location, pgerrcode.WrongObjectType, "\"%s\" is an index", v.Relname)
+	}
 	if rel.Table != nil {
 		b.Result.Tables[rel.Table.ID] = rel.Table
 	}
@@ -147,10 +150,8 @@ func (b *Binder) rangeVar(v *ast.RangeVar) (logical.Node, []*nsItem, error) {
 		return n, []*nsItem{it}, nil
 	case rel.Sequence != nil:
 		return b.sequenceScan(v, rel, alias)
-	case rel.View != nil:
-		return nil, nil, b.unsupported(v.Location, "reading a view")
 	}
-	return nil, nil, b.errorf(v.Location, pgerrcode.WrongObjectType, "\"%s\" is an index", v.Relname)
+	return nil, nil, b.unsupported(v.Location, "reading a view")
 }
 
 // sequenceScan reads a sequence as a table: SELECT last_value FROM s.
