@@ -18,7 +18,7 @@ func (b *Binder) inList(x *exprCtx, neg bool, n *ast.A_Expr) (expr.Expr, error) 
 	if lr, ok := l.(*expr.Row); ok {
 		var out []expr.Expr
 		for _, it := range items {
-			e, err := b.expr(x, it)
+			e, err := b.comparand(x, it)
 			if err != nil {
 				return nil, err
 			}

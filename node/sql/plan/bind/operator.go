@@ -101,7 +101,7 @@ func (b *Binder) plainOperator(x *exprCtx, op string, n *ast.A_Expr) (expr.Expr,
 			return b.rowSubquery(x, op, n, s)
 		}
 	}
-	l, r, err := b.operands(x, n)
+	l, r, err := b.comparands(x, n)
 	if err != nil {
 		return nil, err
 	}
@@ -111,6 +111,18 @@ func (b *Binder) plainOperator(x *exprCtx, op string, n *ast.A_Expr) (expr.Expr,
 		}
 	}
 	return b.operator(op, l, r, n.Location)
+}
+
+// comparands is operands for an operator that compares two row constructors field by field.
+func (b *Binder) comparands(x *exprCtx, n *ast.A_Expr) (l, r expr.Expr, err error) {
+	if n.Lexpr.GetRowExpr() == nil || n.Rexpr.GetRowExpr() == nil {
+		return b.operands(x, n)
+	}
+	if l, err = b.comparand(x, n.Lexpr); err != nil {
+		return nil, nil, err
+	}
+	r, err = b.comparand(x, n.Rexpr)
+	return l, r, err
 }
 
 func isRow(n *ast.Node) bool { return n.GetRowExpr() != nil || n.GetList() != nil }
@@ -278,7 +290,7 @@ func isEq(cmp expr.Expr) bool {
 }
 
 func (b *Binder) distinctFrom(x *exprCtx, n *ast.A_Expr) (expr.Expr, error) {
-	l, r, err := b.operands(x, n)
+	l, r, err := b.comparands(x, n)
 	if err != nil {
 		return nil, err
 	}

@@ -145,6 +145,17 @@ func (b *Binder) rowArgs(x *exprCtx, l []*ast.Node) ([]expr.Expr, error) {
 	return out, nil
 }
 
+// comparand binds one side of a comparison of rows. Unlike expr, it leaves the literals and parameters
+// in a row constructor without a type: each takes that of the field that it is compared with.
+func (b *Binder) comparand(x *exprCtx, n *ast.Node) (expr.Expr, error) {
+	row := n.GetRowExpr()
+	if row == nil {
+		return b.expr(x, n)
+	}
+	args, err := b.rowArgs(x, row.Args)
+	return &expr.Row{Args: args}, err
+}
+
 func isStar(n *ast.Node) bool {
 	l := n.GetColumnRef().GetFields()
 	return len(l) > 0 && l[len(l)-1].GetAStar() != nil

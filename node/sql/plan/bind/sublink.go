@@ -74,7 +74,7 @@ func (b *Binder) quantified(x *exprCtx, n *ast.SubLink, q *query, s *expr.Subque
 	if n.SubLinkType == ast.SubLinkType_ALL_SUBLINK {
 		s.Kind = expr.AllSubquery
 	}
-	left, err := b.expr(x, n.Testexpr)
+	left, err := b.comparand(x, n.Testexpr)
 	if err != nil {
 		return nil, err
 	}
