@@ -347,8 +347,8 @@ func (b *Binder) tableFunction(sc *scope, n *ast.Node) (*logical.SetFunc, string
 		name := parts[len(parts)-1]
 		if len(lv.srfs) > 0 {
 			last := lv.srfs[len(lv.srfs)-1]
-			if len(lv.srfs) > 1 {
-				return nil, "", b.errorf(fc.Location, pgerrcode.FeatureNotSupported, "set-returning functions must appear at top level of FROM")
+			if len(lv.srfs) > 1 || lv.lastSRF != fc.Location {
+				return nil, "", b.errorf(lv.lastSRF, pgerrcode.FeatureNotSupported, "set-returning functions must appear at top level of FROM")
 			}
 			return last, name, nil
 		}

@@ -243,7 +243,7 @@ func (b *Binder) setReturning(x *exprCtx, n *ast.FuncCall, name string, c *candi
 	if err != nil {
 		return nil, err
 	}
-	x.level.srfs = append(x.level.srfs, f)
+	x.level.srfs, x.level.lastSRF = append(x.level.srfs, f), n.Location
 	if len(f.Cols) != 1 {
 		r := &expr.Row{}
 		for _, c := range f.Cols {

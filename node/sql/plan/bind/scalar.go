@@ -28,7 +28,9 @@ type level struct {
 	scope *scope
 	aggs  []*logical.AggCall
 	srfs  []*logical.SetFunc
-	wins  []*winCall
+	// lastSRF is where the last of srfs is in the text.
+	lastSRF int32
+	wins    []*winCall
 	// windows are the WINDOW clause's definitions.
 	windows map[string]*ast.WindowDef
 	// readsWork: FROM reads the rows of a recursive query's last round.
@@ -66,17 +68,9 @@ func (b *Binder) expr(x *exprCtx, n *ast.Node) (expr.Expr, error) {
 	case *ast.Node_BooleanTest:
 		return b.boolTest(x, v.BooleanTest)
 	case *ast.Node_CaseExpr:
-		return b.caseExpr(x, v.CaseExpr)
+		return b.conditional(x, "CASE", func() (expr.Expr, error) { return b.caseExpr(x, v.CaseExpr) })
 	case *ast.Node_CoalesceExpr:
-		l, locs, err := b.exprList(x, v.CoalesceExpr.Args)
-		if err != nil {
-			return nil, err
-		}
-		t, mod, l, err := b.common("COALESCE", l, locs)
-		if err != nil {
-			return nil, err
-		}
-		return &expr.Coalesce{Args: l, Typ: t, TMod: mod}, nil
+		return b.conditional(x, "COALESCE", func() (expr.Expr, error) { return b.coalesce(x, v.CoalesceExpr.Args) })
 	case *ast.Node_MinMaxExpr:
 		what := "GREATEST"
 		if v.MinMaxExpr.Op == ast.MinMaxOp_IS_LEAST {
@@ -326,6 +320,33 @@ func (b *Binder) typeCast(x *exprCtx, n *ast.TypeCast) (expr.Expr, error) {
 		return b.withMod(e, t, mod, explicit), nil
 	}
 	return b.mustCoerce(e, t, mod, explicit, loc)
+}
+
+// conditional binds an expression that evaluates only some of its parts. It cannot hold a set-returning
+// function, which would multiply the rows even where its part is not evaluated.
+func (b *Binder) conditional(x *exprCtx, what string, bind func() (expr.Expr, error)) (expr.Expr, error) {
+	if x.level == nil {
+		return bind()
+	}
+	before := len(x.level.srfs)
+	e, err := bind()
+	if err == nil && len(x.level.srfs) > before {
+		return nil, b.errorf(x.level.lastSRF, pgerrcode.FeatureNotSupported, "set-returning functions are not allowed in %s", what).
+			WithHint("You might be able to move the set-returning function into a LATERAL FROM item.")
+	}
+	return e, err
+}
+
+func (b *Binder) coalesce(x *exprCtx, args []*ast.Node) (expr.Expr, error) {
+	l, locs, err := b.exprList(x, args)
+	if err != nil {
+		return nil, err
+	}
+	t, mod, l, err := b.common("COALESCE", l, locs)
+	if err != nil {
+		return nil, err
+	}
+	return &expr.Coalesce{Args: l, Typ: t, TMod: mod}, nil
 }
 
 func (b *Binder) caseExpr(x *exprCtx, n *ast.CaseExpr) (expr.Expr, error) {
