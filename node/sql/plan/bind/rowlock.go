@@ -79,7 +79,9 @@ func (b *Binder) lockItems(q *selectBody, lc *ast.LockingClause, name string, lo
 		for i := range *out {
 			if (*out)[i].scan == s {
 				(*out)[i].lock.Strength = max((*out)[i].lock.Strength, lock.Strength)
-				(*out)[i].lock.Wait = max((*out)[i].lock.Wait, lock.Wait)
+				if (*out)[i].lock.Wait != kv.WaitError && lock.Wait != kv.WaitBlock { // NOWAIT wins over SKIP LOCKED
+					(*out)[i].lock.Wait = lock.Wait
+				}
 				return
 			}
 		}
