@@ -4,6 +4,7 @@
 package bind
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -66,6 +67,8 @@ type Binder struct {
 	ctes   []*logical.CTE
 	// withs is the stack of visible WITH names.
 	withs []withName
+	// topWith is the WITH clause of the statement itself. Only its queries may write.
+	topWith *ast.WithClause
 	// later are the names of WITH queries that are not visible yet.
 	later []string
 	// readsWork: the FROM list at hand reads the rows of a recursive query's last round.
@@ -137,6 +140,8 @@ func (b *Binder) Bind(n *ast.Node) (*logical.Query, error) {
 	var root logical.Node
 	var cols []logical.Column
 	var err error
+	b.topWith = cmp.Or(n.GetSelectStmt().GetWithClause(), n.GetInsertStmt().GetWithClause(),
+		n.GetUpdateStmt().GetWithClause(), n.GetDeleteStmt().GetWithClause())
 	switch s := n.GetNode().(type) {
 	case *ast.Node_SelectStmt:
 		var q *query

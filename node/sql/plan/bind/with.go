@@ -43,6 +43,9 @@ func (b *Binder) with(w *ast.WithClause, outer *scope) error {
 		if it.c.SearchClause != nil || it.c.CycleClause != nil {
 			return b.unsupported(it.c.Location, "SEARCH and CYCLE in WITH")
 		}
+		if w != b.topWith && it.c.Ctequery.GetSelectStmt() == nil {
+			return b.errorf(it.c.Location, pgerrcode.FeatureNotSupported, "WITH clause containing a data-modifying statement must be at the top level")
+		}
 		bind := b.cte
 		if it.recursive {
 			bind = b.recursiveCTE
@@ -67,9 +70,6 @@ func (b *Binder) cte(c *ast.CommonTableExpr, cte *logical.CTE, outer *scope) err
 		cte.Plan = q.node
 		cte.Cols, err = b.renameColumns(q.cols, c)
 		return err
-	}
-	if outer != nil {
-		return b.errorf(c.Location, pgerrcode.FeatureNotSupported, "WITH clause containing a data-modifying statement must be at the top level")
 	}
 	var err error
 	switch v := c.Ctequery.GetNode().(type) {
