@@ -419,6 +419,13 @@ func (b *Binder) aggCall(x *exprCtx, n *ast.FuncCall, name string, c *candidate,
 	if err != nil {
 		return nil, err
 	}
+	if n.AggDistinct {
+		for i, a := range cargs {
+			if err := b.equatable(a.Type(), location(n.Args[i])); err != nil {
+				return nil, err
+			}
+		}
+	}
 	newAgg, skipsNulls := accumulator(c.proc, cargs, result)
 	if newAgg == nil {
 		return nil, b.errorf(n.Location, pgerrcode.FeatureNotSupported, "aggregate function %s is not supported", name)

@@ -184,6 +184,11 @@ func (b *Binder) unite(s *ast.SelectStmt, l, r *query) ([]logical.Column, error)
 		if !ok {
 			return nil, b.errorf(nthTarget(s.Rarg, i), pgerrcode.DatatypeMismatch, "%s types %s and %s cannot be matched", what, typeName(l.cols[i].Typ), typeName(r.cols[i].Typ))
 		}
+		if s.Op != ast.SetOperation_SETOP_UNION || !s.All {
+			if err := b.equatable(t, nthTarget(s.Larg, i)); err != nil {
+				return nil, err
+			}
+		}
 		mod := int32(-1)
 		if l.cols[i].Typ == t && r.cols[i].Typ == t && l.cols[i].Mod == r.cols[i].Mod {
 			mod = l.cols[i].Mod

@@ -99,6 +99,9 @@ func (b *Binder) lockItems(q *selectBody, lc *ast.LockingClause, name string, lo
 	}
 	for _, r := range lc.LockedRels {
 		rv := r.GetRangeVar()
+		if rv.Schemaname != "" {
+			return b.errorf(rv.Location, pgerrcode.SyntaxError, "FOR %s must specify unqualified relation names", name)
+		}
 		found := false
 		for _, it := range q.sc.items {
 			if it.alias != rv.Relname || it.relHidden {

@@ -102,6 +102,9 @@ func (b *Binder) quantified(x *exprCtx, n *ast.SubLink, q *query, s *expr.Subque
 		if err != nil {
 			return nil, err
 		}
+		if cmp.Type() != types.OIDBool {
+			return nil, b.errorf(n.Location, pgerrcode.DatatypeMismatch, "row comparison operator must yield type boolean, not type %s", typeName(cmp.Type()))
+		}
 		s.Hash = s.Hash && isEq(cmp) && cmpFamily(cl.Type()) != 'c' && cr == rights[i]
 		if cr != rights[i] {
 			cmp = castSecond(cmp, rights[i], cr)

@@ -77,6 +77,9 @@ func (b *Binder) window(x *exprCtx, n *ast.FuncCall, name string, c *candidate, 
 		if !ok {
 			return nil, b.errorf(n.Location, pgerrcode.WrongObjectType, "OVER specified, but %s is not a window function nor an aggregate function", name)
 		}
+		if n.AggFilter != nil {
+			return nil, b.errorf(n.Location, pgerrcode.FeatureNotSupported, "FILTER is not implemented for non-aggregate window functions")
+		}
 		cargs, result, err := b.coerceArgs(c, args, n.Location)
 		if err != nil {
 			return nil, err
