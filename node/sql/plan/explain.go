@@ -56,6 +56,9 @@ func relations(p *Plan) int {
 	walk(p.Physical.Root)
 	for _, c := range p.Physical.CTEs {
 		walk(c.Plan)
+		if c.Step != nil {
+			walk(c.Step)
+		}
 	}
 	for _, s := range p.Physical.Subplans {
 		walk(s.Plan.(physical.Node))
@@ -85,6 +88,9 @@ func (x *explainer) tree() *shown {
 	root := x.show(x.p.Physical.Root)
 	for _, c := range x.p.Physical.CTEs {
 		k := x.show(c.Plan)
+		if c.Step != nil {
+			k = &shown{node: c.Step, title: "Recursive Union", kids: []*shown{k, x.show(c.Step)}}
+		}
 		k.label = "CTE " + c.Name
 		root.kids = append(root.kids, k)
 	}
