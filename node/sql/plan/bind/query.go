@@ -91,10 +91,16 @@ func (b *Binder) coerceOutput(q *query, i int, t types.OID, mod int32, ctx castC
 // resolveUnknown makes output columns of unknown type text.
 func (b *Binder) resolveUnknown(q *query) error {
 	for i := range q.cols {
-		if q.cols[i].Typ == types.OIDUnknown {
-			if _, err := b.coerceOutput(q, i, types.OIDText, -1, implicit); err != nil {
-				return err
-			}
+		if q.cols[i].Typ != types.OIDUnknown {
+			continue
+		}
+		ok, err := b.coerceOutput(q, i, types.OIDText, -1, implicit)
+		if err != nil {
+			return err
+		}
+		if !ok { // a parameter, which a later use has given another type
+			return b.errorf(-1, pgerrcode.AmbiguousParameter, "inconsistent types deduced for the parameter in result column %d", i+1).
+				WithHint("Add an explicit type cast to the parameter.")
 		}
 	}
 	return nil
