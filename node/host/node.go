@@ -295,7 +295,7 @@ func (n *Node) replicate(cfg Config, local *cluster.Local, plan *cluster.Plan) e
 	}
 	n.Events = events.NewLog(events.Config{Node: n.Identity.Node, Sender: lateSender{n}, Logger: cfg.Log, Registerer: cfg.Registerer})
 	sc := store.Config{
-		Events:  n.Events.Record,
+		Events: n.Events.Record, ClusterVersion: local.Version,
 		Engines: n.Engines, Node: n.Identity.Node, Network: n.Net, Router: n.Router, Support: n.Agent, Clock: n.Clock, Directory: n.Directory,
 		Plan: plan, AwaitRules: cfg.AwaitRules, Pushdown: cfg.Pushdown, OldestRead: cfg.OldestRead, DiskFull: n.Agent.DiskFull, Draining: n.Agent.Draining, TellDraining: n.Agent.Tell, OnFatal: cfg.OnFatal, Logger: cfg.Log, Registerer: cfg.Registerer,
 	}

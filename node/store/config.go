@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/atolldb/atoll/node/cluster"
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/cores"
 	"github.com/atolldb/atoll/node/events"
 	"github.com/atolldb/atoll/node/hlc"
@@ -40,6 +41,8 @@ type Config struct {
 	// OldestRead returns the oldest read timestamp that a transaction of this gateway still
 	// uses (its clock if there is none). nil: unknown.
 	OldestRead func() hlc.Timestamp
+	// ClusterVersion returns the active cluster version, whose formats may be written (S30). nil: the baseline.
+	ClusterVersion func() clusterversion.Version
 	// Events takes what happens to ranges and their leases; it must not block. nil: nobody listens.
 	Events func(events.Event)
 	// OnFatal is called when the store can't go on; it should end the process.
@@ -147,6 +150,9 @@ func (c *Config) ensureDefaults() {
 	def(&c.CompareEvery, 6*time.Hour)
 	def(&c.WitnessLogBytes, 1<<30)
 	def(&c.CompareBytesPerSecond, 16<<20)
+	if c.ClusterVersion == nil {
+		c.ClusterVersion = func() clusterversion.Version { return clusterversion.Baseline }
+	}
 	if c.DiskFull == nil {
 		c.DiskFull = func(keys.NodeID) bool { return false }
 	}

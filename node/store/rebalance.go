@@ -18,7 +18,7 @@ import (
 func (s *Store) newPlanner() *rebalance.Planner {
 	c := &s.cfg
 	return rebalance.New(rebalance.Config{Store: plannerView{s}, Node: c.Node, Directory: c.Directory, Network: c.Network,
-		Live: c.Support.Live, Draining: c.Draining, Logger: s.logger,
+		Live: c.Support.Live, Draining: c.Draining, ClusterVersion: c.ClusterVersion, Logger: s.logger,
 		Voters: c.Voters, AwaitRules: c.AwaitRules, KeepReplicas: c.KeepReplicas, ReserveBytes: c.ReserveBytes,
 		DeadAfter: c.DeadAfter, ZoneDeadAfter: c.ZoneDeadAfter, VolumeGoneAfter: c.VolumeGoneAfter})
 }

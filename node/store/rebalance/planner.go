@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/cluster"
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/policies"
@@ -60,6 +61,8 @@ type Config struct {
 	Network   rpc.Network
 	// Live reports whether another node answers, and Draining whether it has said that it takes no leases.
 	Live, Draining func(keys.NodeID) bool
+	// ClusterVersion returns the active cluster version.
+	ClusterVersion func() clusterversion.Version
 	Logger         *slog.Logger
 
 	// These are described in store.Config.

@@ -3,19 +3,27 @@ package rebalance
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"math"
 	"time"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
+	"github.com/atolldb/atoll/node/wire"
 )
 
 // statusTimeout bounds how long the other nodes are waited for.
 const statusTimeout = 500 * time.Millisecond
 
-// statusVersion is the first byte of an encoded status.
-const statusVersion = 1
+// The first byte of an encoded status.
+const (
+	// statusPositional has values at fixed positions. It can't leave one out, or ever drop one.
+	statusPositional = 1
+	// statusNumbered has numbered fields. It needs clusterversion.NumberedStatus.
+	statusNumbered = 2
+)
 
 // Status is what a node says of itself.
 type Status struct {
@@ -95,8 +103,10 @@ func (p *Planner) status() Status {
 // OnStatus answers the Ask of another node: it handles rpc.MethodStatus.
 func (p *Planner) OnStatus(context.Context, keys.NodeID, []byte) ([]byte, error) {
 	st := p.status()
-	return st.encode(), nil
+	return st.encode(p.cfg.ClusterVersion()), nil
 }
+
+var errCorruptStatus = errors.New("rebalance: corrupt encoding of a status")
 
 // UnknownFree is more than any disk has: how much is free is not known.
 const UnknownFree = 1 << 60
@@ -107,8 +117,41 @@ const maxCores = 1 << 20
 // statusCounts is where the counts begin, behind version and timestamp.
 const statusCounts = 13
 
-func (st *Status) encode() []byte {
-	b := binary.BigEndian.AppendUint64([]byte{statusVersion}, uint64(st.Oldest.WallNanos))
+// encode writes the newest format that every node reads. REQUIRES: S30, active is the active version.
+func (st *Status) encode(active clusterversion.Version) []byte {
+	if active < clusterversion.NumberedStatus {
+		return st.encodePositional()
+	}
+	b := wire.AppendUint([]byte{statusNumbered}, 1, uint64(st.Oldest.WallNanos))
+	b = wire.AppendUint(b, 2, uint64(st.Oldest.Logical))
+	b = wire.AppendUint(b, 3, uint64(st.Replicas))
+	b = wire.AppendUint(b, 4, uint64(st.Leases))
+	b = wire.AppendUint(b, 5, uint64(st.Receiving))
+	b = wire.AppendUint(b, 6, uint64(st.DiskUsed))
+	b = wire.AppendUint(b, 7, uint64(st.DiskFree))
+	b = wire.AppendUint(b, 8, math.Float64bits(st.CPU))
+	return wire.AppendUint(b, 9, math.Float64bits(st.Cores))
+}
+
+func decodeNumbered(b []byte) Status {
+	var v [10]uint64
+	if wire.Fields(b[1:], errCorruptStatus, func(n wire.Number, u uint64, _ []byte) error {
+		if int(n) < len(v) {
+			v[n] = u
+		}
+		return nil
+	}) != nil {
+		return Status{}
+	}
+	st := Status{said: true, counted: true, Oldest: hlc.Timestamp{WallNanos: int64(v[1]), Logical: int32(v[2])},
+		Replicas: int(uint32(v[3])), Leases: int(uint32(v[4])), Receiving: int(uint32(v[5]))}
+	st.setDisk(v[6], v[7])
+	st.setCPU(v[8], v[9])
+	return st
+}
+
+func (st *Status) encodePositional() []byte {
+	b := binary.BigEndian.AppendUint64([]byte{statusPositional}, uint64(st.Oldest.WallNanos))
 	b = binary.BigEndian.AppendUint32(b, uint32(st.Oldest.Logical))
 	b = binary.BigEndian.AppendUint32(b, uint32(st.Replicas))
 	b = binary.BigEndian.AppendUint32(b, uint32(st.Leases))
@@ -120,10 +163,17 @@ func (st *Status) encode() []byte {
 }
 
 // decodeStatus reads what a node said; the zero status if that can't be read.
-func decodeStatus(b []byte) (st Status) {
-	if len(b) == 0 || b[0] != statusVersion {
-		return st
+func decodeStatus(b []byte) Status {
+	switch {
+	case len(b) > 0 && b[0] == statusPositional:
+		return decodePositional(b)
+	case len(b) > 0 && b[0] == statusNumbered:
+		return decodeNumbered(b)
 	}
+	return Status{}
+}
+
+func decodePositional(b []byte) (st Status) {
 	st.said = true
 	if len(b) >= statusCounts {
 		st.Oldest = hlc.Timestamp{WallNanos: int64(binary.BigEndian.Uint64(b[1:])), Logical: int32(binary.BigEndian.Uint32(b[9:]))}
@@ -134,14 +184,22 @@ func decodeStatus(b []byte) (st Status) {
 	}
 	if at := statusCounts + 8; len(b) >= at+20 {
 		st.Receiving = int(binary.BigEndian.Uint32(b[at:]))
-		st.DiskUsed = int64(min(binary.BigEndian.Uint64(b[at+4:]), UnknownFree))
-		st.DiskFree = int64(min(binary.BigEndian.Uint64(b[at+12:]), UnknownFree))
+		st.setDisk(binary.BigEndian.Uint64(b[at+4:]), binary.BigEndian.Uint64(b[at+12:]))
 	}
 	if at := statusCounts + 28; len(b) >= at+16 {
-		cpu, cores := math.Float64frombits(binary.BigEndian.Uint64(b[at:])), math.Float64frombits(binary.BigEndian.Uint64(b[at+8:]))
-		if cpu >= 0 && cpu <= maxCores && cores > 0 && cores <= maxCores { // not so for NaN
-			st.CPU, st.Cores = cpu, cores
-		}
+		st.setCPU(binary.BigEndian.Uint64(b[at:]), binary.BigEndian.Uint64(b[at+8:]))
 	}
 	return st
+}
+
+func (st *Status) setDisk(used, free uint64) {
+	st.DiskUsed, st.DiskFree = int64(min(used, UnknownFree)), int64(min(free, UnknownFree))
+}
+
+// setCPU takes the bits of two floats, unless no machine can have these values.
+func (st *Status) setCPU(cpuBits, coresBits uint64) {
+	cpu, cores := math.Float64frombits(cpuBits), math.Float64frombits(coresBits)
+	if cpu >= 0 && cpu <= maxCores && cores > 0 && cores <= maxCores { // not so for NaN
+		st.CPU, st.Cores = cpu, cores
+	}
 }
