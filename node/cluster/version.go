@@ -16,6 +16,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/rpc"
 )
 
@@ -251,6 +252,9 @@ const reasonHeld = "an operator holds the version: ALTER CLUSTER VERSION RELEASE
 
 // obstacles names the nodes that have not said that they read v; empty if all have.
 func obstacles(nodes []NodeVersions, v clusterversion.Version) string {
+	if planted.On(planted.EarlyVersion) {
+		return ""
+	}
 	var out []string
 	for _, n := range nodes {
 		switch {

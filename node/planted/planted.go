@@ -96,6 +96,11 @@ const (
 	// others (S7).
 	IgnoredSilence
 
+	// Bugs in upgrades.
+
+	// EarlyVersion raises the cluster version without waiting for every node (S30).
+	EarlyVersion
+
 	// Bugs in tables and indexes.
 
 	// NoDrain lets a schema change go on while nodes still use older versions (S27).

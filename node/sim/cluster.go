@@ -73,9 +73,11 @@ type node struct {
 	retired atomic.Bool  // decommissioned, and gone
 	// rolledBack: its disk went back in time, and was not replaced yet.
 	rolledBack atomic.Bool
-	addr       string
-	zone       string
-	machine    *machine
+	// old: it has an old binary. upgraded: it has had the new one. See versions.go.
+	old, upgraded atomic.Bool
+	addr          string
+	zone          string
+	machine       *machine
 
 	mu      sync.Mutex
 	fs      *storage.CrashFS
@@ -86,6 +88,7 @@ type node struct {
 // process is one run of a node.
 type process struct {
 	n      *node
+	old    bool // its binary
 	fs     *storage.CrashFS
 	disk   *storage.StallingFS // fs, which can stall
 	cancel context.CancelFunc
@@ -112,6 +115,7 @@ func newSim(opts Options) *sim {
 		if n.spare = i >= len(s.shape.zones); !n.spare {
 			n.id.Store(int32(i + 1)) // its place in the plan
 		}
+		n.old.Store(opts.Focus == FocusVersions)
 		s.nodes = append(s.nodes, n)
 	}
 	return s
@@ -192,7 +196,7 @@ func (n *node) start() {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	p := &process{n: n, fs: n.fs, disk: storage.NewStallingFS(n.fs), cancel: cancel, ready: make(chan struct{}), gone: make(chan struct{})}
+	p := &process{n: n, old: n.old.Load(), fs: n.fs, disk: storage.NewStallingFS(n.fs), cancel: cancel, ready: make(chan struct{}), gone: make(chan struct{})}
 	n.proc = p
 	n.s.trace.add("n%d start", n.num())
 	closing := n.closing
@@ -218,7 +222,7 @@ func (p *process) run(ctx context.Context) {
 		Dir: "/store", FS: p.disk, Small: true, Join: join, AwaitRules: s.opts.Focus.placed(),
 		Self:  cluster.NodeInfo{Addr: n.addr, Zone: n.zone},
 		Clock: hlc.NewClock(n.machine.wall, maxOffset), Time: n.machine,
-		Support: s.shape.support, Log: log, Pushdown: filters{},
+		Support: s.shape.support, Reads: p.reads(), Log: log, Pushdown: filters{},
 		Listen: func(_ func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
 			if p.dead.Load() {
 				return nil, errors.New("the node was killed while it started") // the address is its successor's
@@ -228,6 +232,9 @@ func (p *process) run(ctx context.Context) {
 			p.net.Store(e)
 			if p.dead.Load() {
 				e.Close()
+			}
+			if p.old {
+				return oldNetwork{e, p}, nil
 			}
 			return e, nil
 		},
@@ -249,6 +256,9 @@ func (p *process) run(ctx context.Context) {
 		}
 	}
 	n.id.Store(int32(h.Identity.Node))
+	if p.old {
+		p.checkOldBinary()
+	}
 	if s.shape.shortLog > 0 {
 		s.stopping.Go(p.flush)
 	}
@@ -264,6 +274,8 @@ func (p *process) fatal(err error) {
 	n, s := p.n, p.n.s
 	switch {
 	case p.dead.Load():
+	case p.old && refusesBinary(err): // S30
+		p.upgradeRefused(err)
 	case n.rolledBack.Load(): // S18: right so
 		s.trace.add("n%d is refused: %v", n.num(), err)
 		s.stopping.Go(func() {

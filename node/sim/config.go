@@ -71,6 +71,8 @@ const (
 	FocusDisks
 	// FocusClocks: wall clocks step by more than the bound, while leases move.
 	FocusClocks
+	// FocusVersions: nodes are upgraded and rolled back, and old binaries join, amid the usual faults.
+	FocusVersions
 )
 
 // placed reports whether ranges follow policies.
@@ -144,7 +146,7 @@ func drawShape(rng *rand.Rand, focus Focus) shape {
 	}
 	s.compare = 5 * time.Second
 	s.mergeAfter = []time.Duration{0, 0, 1, 3}[rng.IntN(4)] * time.Second
-	if focus == FocusMembers || focus == FocusDisks || focus == FocusNone && rng.IntN(2) == 0 {
+	if focus == FocusMembers || focus == FocusDisks || focus == FocusVersions || focus == FocusNone && rng.IntN(2) == 0 {
 		for range 1 + rng.IntN(2) {
 			s.spares = append(s.spares, s.zones[rng.IntN(len(s.zones))])
 		}
@@ -173,6 +175,8 @@ func drawShape(rng *rand.Rand, focus Focus) shape {
 	case FocusSchema:
 		s.sql, s.faultGap = true, 2*time.Second
 		s.clients, s.think = 1, time.Second // few others: SQL is what this is about
+	case FocusVersions:
+		s.faultGap = time.Second
 	case FocusDisks:
 		s.faultGap, s.disks = 500*time.Millisecond, true
 	case FocusContention, FocusMoves:

@@ -112,6 +112,14 @@ func (s *sim) draw() plan {
 	case FocusWitness:
 		// No byte is flipped: of two copies nobody can tell which is right (S23).
 		often, kinds = 4, 4
+	case FocusVersions:
+		if s.rng.IntN(2) == 0 {
+			if p, ok := s.drawVersion(a, hold, lost); ok {
+				return p
+			}
+		}
+		// No node is decommissioned: S30 does not protect one that goes on running.
+		kinds = 3
 	}
 	if s.shape.disks && s.rng.IntN(3) == 0 {
 		return s.drawDisk(a, hold, lost)

@@ -77,6 +77,8 @@ var plants = []struct {
 	{"NoDiskWatch", FocusDisks, bugs{planted.NoDiskWatch}, 1},
 	// An index is written by some nodes while others, which delete rows, don't know it (S27).
 	{"NoDrain", FocusSchema, bugs{planted.NoDrain}, 2},
+	// The cluster version rises while some nodes run an old binary (S30).
+	{"EarlyVersion", FocusVersions, bugs{planted.EarlyVersion}, 2},
 	// Deleted rows keep their index entries.
 	{"KeptEntries", FocusIntents, bugs{planted.KeptEntries}, 1},
 	// A former leader votes without saying how far it served (S4).

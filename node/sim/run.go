@@ -30,6 +30,8 @@ func Run(opts Options) *Report {
 		switch {
 		case opts.Focus == FocusSchema: // a schema change may wait 15 s for a node that was killed
 			opts.Length = 40 * time.Second
+		case opts.Focus == FocusVersions: // the version should rise while there are faults
+			opts.Length = 40 * time.Second
 		case !opts.Focus.narrow():
 			opts.Length = 20 * time.Second
 		case !opts.ExpectFault:

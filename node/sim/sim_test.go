@@ -47,14 +47,15 @@ func TestFocus(t *testing.T) {
 	for name, focus := range map[string]Focus{"leases": FocusLeases, "transfers": FocusTransfers, "partitions": FocusPartitions, "retries": FocusRetries, "members": FocusMembers, "policies": FocusPolicies, "witness": FocusWitness,
 		"contention": FocusContention, "moves": FocusMoves, "past": FocusPast,
 		"conflicts": FocusConflicts, "silence": FocusSilence, "garbage": FocusGarbage, "votes": FocusVotes,
-		"campaigns": FocusCampaigns, "handover": FocusHandOver, "intents": FocusIntents, "disks": FocusDisks, "schema": FocusSchema, "clocks": FocusClocks} {
+		"campaigns": FocusCampaigns, "handover": FocusHandOver, "intents": FocusIntents, "disks": FocusDisks, "schema": FocusSchema, "clocks": FocusClocks,
+		"versions": FocusVersions} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := uint64(4)
 			switch {
 			case isSet("seeds"):
 				n = uint64(*seedsFlag)
-			case focus.narrow() || focus == FocusSchema:
+			case focus.narrow() || focus == FocusSchema || focus == FocusVersions:
 				n = 2
 			}
 			for seed := *firstFlag; seed < *firstFlag+n; seed++ {

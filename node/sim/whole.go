@@ -239,7 +239,7 @@ var errMoved = errors.New("log positions moved while replicas were compared")
 // verify reads everything once the cluster is whole.
 func (s *sim) verify() error {
 	s.settlePolicies()
-	if err := errors.Join(s.undrain(), s.settleMembers()); err != nil {
+	if err := errors.Join(s.settleVersions(), s.undrain(), s.settleMembers()); err != nil {
 		return err
 	}
 	if err := s.untilWhole(); err != nil {
