@@ -232,7 +232,7 @@ func (f *fake) sendPiece(ctx context.Context, ba *kv.BatchRequest) (br *kv.Batch
 		}
 	}
 	if f.trace != nil {
-		f.trace(describe(ba, br, err))
+		f.trace(describe(ba, err))
 	}
 	return br, err
 }
