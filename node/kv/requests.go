@@ -133,16 +133,6 @@ func (ba *BatchRequest) NeedsCommandID() bool {
 	return false
 }
 
-// IsWrite reports whether any request of the batch is a write.
-func (ba *BatchRequest) IsWrite() bool {
-	for _, req := range ba.Requests {
-		if IsWrite(req) {
-			return true
-		}
-	}
-	return false
-}
-
 // OnePhaseError is DistSender's answer to a batch with EndTxn.CanCommitInOnePhase that
 // does not lie in one range (any more). Nothing of it was done. It goes to the coordinator
 // and no further.

@@ -326,7 +326,7 @@ func TestLossCausesNoLapse(t *testing.T) {
 	})
 }
 
-func TestStalledDiskAndMarkDead(t *testing.T) {
+func TestStalledDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := rpc.NewMemNet(7)
 		var stall atomic.Int64
@@ -356,14 +356,6 @@ func TestStalledDiskAndMarkDead(t *testing.T) {
 		_, ok = ns[1].SupportedBy(2)
 		require.True(t, ok)
 		require.False(t, ns[2].Draining(1))
-
-		ns[2].MarkDead(3, 7)
-		_, ok = ns[2].Supports(3)
-		require.True(t, ok, "another incarnation is not meant")
-		net.Isolate(3)
-		ns[2].MarkDead(3, 1)
-		_, ok = ns[2].Supports(3)
-		require.False(t, ok)
 		closeAll(net, ns)
 	})
 }
@@ -511,4 +503,33 @@ func TestTellDraining(t *testing.T) {
 		require.False(t, ns[1].Live(3))
 		closeAll(net, ns)
 	})
+}
+
+// Offset returns the error interval of a node's clock less this one's.
+func (a *Agent) Offset(node keys.NodeID) (lo, hi time.Duration, ok bool) {
+	p := (*a.peers.Load())[node]
+	if p == nil {
+		return 0, 0, false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.lo, p.hi, p.sampled
+}
+
+// LiveNodes returns this node and the live others, in order.
+func (a *Agent) LiveNodes() []keys.NodeID {
+	out := []keys.NodeID{}
+	self := false
+	for _, p := range a.sorted() {
+		if !self && a.cfg.Self < p.id {
+			out, self = append(out, a.cfg.Self), true
+		}
+		if a.Live(p.id) {
+			out = append(out, p.id)
+		}
+	}
+	if !self {
+		out = append(out, a.cfg.Self)
+	}
+	return out
 }

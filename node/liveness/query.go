@@ -159,24 +159,6 @@ func (a *Agent) Tell() (known func() bool) {
 	}
 }
 
-// LiveNodes returns this node and the live others, in order.
-func (a *Agent) LiveNodes() []keys.NodeID {
-	out := []keys.NodeID{}
-	self := false
-	for _, p := range a.sorted() {
-		if !self && a.cfg.Self < p.id {
-			out, self = append(out, a.cfg.Self), true
-		}
-		if a.Live(p.id) {
-			out = append(out, p.id)
-		}
-	}
-	if !self {
-		out = append(out, a.cfg.Self)
-	}
-	return out
-}
-
 // Heard returns a channel that is closed when the node answers its next heartbeat.
 func (a *Agent) Heard(node keys.NodeID) <-chan struct{} {
 	p := a.peer(node)
@@ -209,29 +191,6 @@ func (a *Agent) setWithdrawn(w bool) {
 	if a.withdrawn.Swap(w) != w && w {
 		a.drop()
 	}
-}
-
-// MarkDead ends the support for one incarnation of a node at once.
-// REQUIRES: that incarnation's process has certainly ended, as its parent knows.
-func (a *Agent) MarkDead(node keys.NodeID, boot uint64) {
-	p := a.peer(node)
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.boot == boot {
-		p.lapseLocked()
-		p.boot = boot + 1 // its late heartbeats count no more
-	}
-}
-
-// Offset returns the error interval of a node's clock less this one's.
-func (a *Agent) Offset(node keys.NodeID) (lo, hi time.Duration, ok bool) {
-	p := (*a.peers.Load())[node]
-	if p == nil {
-		return 0, 0, false
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.lo, p.hi, p.sampled
 }
 
 // Boot returns the boot counter that a node presented last, 0 if it never did.

@@ -551,7 +551,7 @@ func TestAgainstModel(t *testing.T) {
 				}
 			}
 			span := keys.Span{Key: keys.Key("\x04"), EndKey: keys.Key("\x05")}
-			stats, err := ComputeStats(w.eng, span)
+			stats, err := computeStats(w.eng, span)
 			require.NoError(t, err)
 			require.Equal(t, stats, w.stats)
 			d1, err := Digest(w.eng, span)
@@ -568,4 +568,26 @@ func TestAgainstModel(t *testing.T) {
 			require.NotEqual(t, d1, d3)
 		})
 	}
+}
+
+// computeStats counts a span of versioned keys by reading all of it.
+func computeStats(r storage.Reader, span keys.Span) (Stats, error) {
+	var s Stats
+	it, err := r.NewIter(storage.IterOptions{Lower: span.Key, Upper: span.End()})
+	if err != nil {
+		return s, err
+	}
+	for ok := it.First(); ok; ok = it.Next() {
+		v, err := it.Value()
+		if err != nil {
+			_ = it.Close()
+			return s, err
+		}
+		if it.Version() == (hlc.Timestamp{}) {
+			s.record(it.Key(), len(v), 1)
+		} else {
+			s.version(it.Key(), len(v), 1)
+		}
+	}
+	return s, it.Close()
 }

@@ -1,9 +1,7 @@
 package mvcc
 
 import (
-	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/storage"
 )
 
 // Stats counts what a span holds, or by how much a write changed that. Bytes are those of
@@ -35,26 +33,4 @@ func (s *Stats) record(key keys.Key, record int, sign int64) {
 		s.Intents += sign
 		s.Bytes += sign * int64(len(key)+record+1)
 	}
-}
-
-// ComputeStats counts a span of versioned keys by reading all of it.
-func ComputeStats(r storage.Reader, span keys.Span) (Stats, error) {
-	var s Stats
-	it, err := r.NewIter(storage.IterOptions{Lower: span.Key, Upper: span.End()})
-	if err != nil {
-		return s, err
-	}
-	for ok := it.First(); ok; ok = it.Next() {
-		v, err := it.Value()
-		if err != nil {
-			_ = it.Close()
-			return s, err
-		}
-		if it.Version() == (hlc.Timestamp{}) {
-			s.record(it.Key(), len(v), 1)
-		} else {
-			s.version(it.Key(), len(v), 1)
-		}
-	}
-	return s, it.Close()
 }

@@ -295,7 +295,7 @@ func (c *cluster) leased(limit time.Duration, not keys.NodeID) time.Duration {
 func (c *cluster) dump(id keys.RangeID) {
 	for _, n := range c.nodes {
 		if r := n.reps[id]; n.up && r != nil {
-			c.t.Logf("n%d: %v term %d commit %d last %d, leader n%d, live %v, votes allowed %v, ready %v, supporters %v", n.id, r.r.State(), r.r.CurrentTerm(), r.r.CommitIndex(), r.r.LastIndex(), r.tr.Leader(), n.agent.LiveNodes(), n.agent.VotesAllowed(), n.agent.Ready(), r.tr.Supporters())
+			c.t.Logf("n%d: %v term %d commit %d last %d, leader n%d, votes allowed %v, ready %v, supporters %v", n.id, r.r.State(), r.r.CurrentTerm(), r.r.CommitIndex(), r.r.LastIndex(), r.tr.Leader(), n.agent.VotesAllowed(), n.agent.Ready(), r.tr.Supporters())
 		}
 	}
 }

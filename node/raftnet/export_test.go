@@ -25,3 +25,15 @@ func (t *RangeTransport) RaiseTerm(term uint64) error { return t.unstick(t.raft.
 
 // MeetTerm takes in that a peer answered from a later term.
 func (t *RangeTransport) MeetTerm(term uint64) { t.higherTerm(t.raft.Load().CurrentTerm(), term) }
+
+// supporters returns the voters that are fortified now.
+func (t *RangeTransport) supporters(term uint64) []keys.NodeID {
+	var out []keys.NodeID
+	for _, p := range *t.peers.Load() {
+		a := p.ack.Load()
+		if g, ok := t.router.support.SupportedBy(p.node); ok && a != nil && a.term == term && a.epoch == g.Epoch {
+			out = append(out, p.node)
+		}
+	}
+	return out
+}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
 )
 
@@ -424,16 +423,4 @@ func (t *RangeTransport) sweepBlocked() {
 		}
 		p.mu.Unlock()
 	}
-}
-
-// supporters is for tests and status pages: the voters that are fortified now.
-func (t *RangeTransport) supporters(term uint64) []keys.NodeID {
-	var out []keys.NodeID
-	for _, p := range *t.peers.Load() {
-		a := p.ack.Load()
-		if g, ok := t.router.support.SupportedBy(p.node); ok && a != nil && a.term == term && a.epoch == g.Epoch {
-			out = append(out, p.node)
-		}
-	}
-	return out
 }

@@ -242,3 +242,8 @@ func TestMetricsAndClose(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, m)
 }
+
+// DeleteLocal removes a local record, synced.
+func (l *LogEngine) DeleteLocal(key []byte) error {
+	return l.UpdateLocal(func(u *LocalUpdate) error { return u.Delete(key) })
+}

@@ -237,11 +237,6 @@ func (l *LogEngine) GetLocal(key []byte) (value []byte, ok bool, err error) {
 	return l.get(localKey(key))
 }
 
-// DeleteLocal removes a local record, synced.
-func (l *LogEngine) DeleteLocal(key []byte) error {
-	return l.UpdateLocal(func(u *LocalUpdate) error { return u.Delete(key) })
-}
-
 // ScanLocal returns copies of all local records whose key has the prefix, in key order.
 func (l *LogEngine) ScanLocal(prefix []byte) ([]LocalRecord, error) {
 	lower := localKey(prefix)

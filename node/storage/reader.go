@@ -306,14 +306,6 @@ func (b *Batch) DeleteRange(start, end keys.Key) error {
 	return op.Finish()
 }
 
-// SetEngine writes an engine key as another engine's iterator gave it (snapshots).
-func (b *Batch) SetEngine(engineKey, value []byte) error {
-	if _, _, err := DecodeKey(engineKey); err != nil {
-		return err
-	}
-	return b.b.Set(engineKey, value, nil)
-}
-
 // Append adds the writes of another batch's Repr.
 func (b *Batch) Append(repr []byte) error { return appendRepr(b.b, repr) }
 

@@ -269,12 +269,3 @@ func (s *StateEngine) DiskUsage(span keys.Span) (int64, error) {
 	}
 	return int64(n), nil
 }
-
-// Compact rewrites the tables of a span, which frees the space of removed keys.
-func (s *StateEngine) Compact(span keys.Span) error {
-	if err := s.begin(); err != nil {
-		return err
-	}
-	defer s.end()
-	return s.db.Compact(bgCtx, EncodeKey(nil, span.Key), EncodeKey(nil, span.End()), false)
-}

@@ -85,12 +85,7 @@ func TestLeaderKilledAndRestartLosesNothing(t *testing.T) {
 }
 
 func (n *testNode) splitAt(ctx context.Context, k keys.Key) error {
-	d, _, err := n.sender.Descriptor(ctx, k)
-	if err != nil {
-		return err
-	}
-	_ = d
-	_, err = sendOne[*kv.AdminSplitResponse](ctx, n.sender, &kv.AdminSplitRequest{SplitKey: k})
+	_, err := sendOne[*kv.AdminSplitResponse](ctx, n.sender, &kv.AdminSplitRequest{SplitKey: k})
 	return err
 }
 

@@ -119,9 +119,6 @@ func (t *Txn) ReadTimestamp() hlc.Timestamp { return t.txn.ReadTimestamp }
 // CommitTimestamp returns when the transaction committed; zero before.
 func (t *Txn) CommitTimestamp() hlc.Timestamp { return t.commitTS }
 
-// Active reports whether the transaction is neither committed nor rolled back.
-func (t *Txn) Active() bool { return t.state == active }
-
 // HasWrites reports whether anything was written that a commit would make visible.
 func (t *Txn) HasWrites() bool { return !t.buf.empty() || t.flushedSeq > 0 }
 

@@ -75,7 +75,7 @@ func TestPiecesOfAWholeThatMayBeApplied(t *testing.T) {
 		c.onCall = func(_ keys.NodeID, ba *kv.BatchRequest) error {
 			mu.Lock()
 			defer mu.Unlock()
-			if !ba.IsWrite() {
+			if !writes(ba) {
 				return nil
 			}
 			if seen = append(seen, ba); len(seen) == 1 {

@@ -149,17 +149,6 @@ func (d *DistSender) RangeBounds(ctx context.Context, key keys.Key) (keys.Span, 
 	return keys.Span{Key: e.desc.Start, EndKey: e.desc.End}, nil
 }
 
-// Descriptor returns the descriptor of the range that holds key, as far as this node
-// knows, and its leaseholder (0: unknown).
-func (d *DistSender) Descriptor(ctx context.Context, key keys.Key) (kv.RangeDescriptor, keys.NodeID, error) {
-	st := d.newState()
-	e, err := d.rangeOf(ctx, key, &st)
-	if err != nil {
-		return kv.RangeDescriptor{}, 0, err
-	}
-	return e.desc.Clone(), keys.NodeID(e.leaseholder.Load()), nil
-}
-
 // Send implements kv.Sender. It does not change ba.
 func (d *DistSender) Send(ctx context.Context, ba *kv.BatchRequest) (_ *kv.BatchResponse, err error) {
 	defer d.panicked(ba, &err)

@@ -151,7 +151,7 @@ func (n node) Send(_ context.Context, ba *kv.BatchRequest) (*kv.BatchResponse, e
 	for _, req := range ba.Requests {
 		br.Responses = append(br.Responses, c.eval(req, again))
 	}
-	if ba.IsWrite() {
+	if writes(ba) {
 		if ba.CommandID == ([16]byte{}) {
 			return nil, &kv.InvalidRequestError{Detail: "a write without a command ID"}
 		}
@@ -594,4 +594,17 @@ func BenchmarkLocalGet(b *testing.B) {
 			b.Fatal(err)
 		}
 	}
+}
+
+func writes(ba *kv.BatchRequest) bool { return slices.ContainsFunc(ba.Requests, kv.IsWrite) }
+
+// Descriptor returns the descriptor of the range that holds key, as far as this node
+// knows, and its leaseholder (0: unknown).
+func (d *DistSender) Descriptor(ctx context.Context, key keys.Key) (kv.RangeDescriptor, keys.NodeID, error) {
+	st := d.newState()
+	e, err := d.rangeOf(ctx, key, &st)
+	if err != nil {
+		return kv.RangeDescriptor{}, 0, err
+	}
+	return e.desc.Clone(), keys.NodeID(e.leaseholder.Load()), nil
 }

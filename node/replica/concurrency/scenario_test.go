@@ -399,3 +399,6 @@ func TestLatchesUnderLoad(t *testing.T) {
 		l.Release(g)
 	})
 }
+
+// NewRequest starts a batch's part; txn is nil outside a transaction and must not change.
+func (t *LockTable) NewRequest(txn *kv.TxnMeta) *Request { return &Request{txn: txn} }

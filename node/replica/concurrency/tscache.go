@@ -224,13 +224,6 @@ func (c *TSCache) Get(span keys.Span) Read {
 	return r
 }
 
-// LowWater returns the mark that counts as a read of every key.
-func (c *TSCache) LowWater() hlc.Timestamp {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.lowWater
-}
-
 // RaiseLowWater moves the mark up: to S4's, or to a closed timestamp (S24).
 func (c *TSCache) RaiseLowWater(ts hlc.Timestamp) {
 	c.mu.Lock()

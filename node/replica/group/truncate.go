@@ -56,7 +56,7 @@ func (g *Group) Truncatable() (bytes int64, worth bool) {
 }
 
 // DropPins makes the next truncations ignore followers that are behind: they will need a
-// snapshot. It is for tests, and for callers that must free space.
+// snapshot. It is for tests.
 func (g *Group) DropPins() {
 	g.log.mu.Lock()
 	defer g.log.mu.Unlock()

@@ -15,12 +15,16 @@ import (
 func TestTables(t *testing.T) {
 	plus := OperatorsByName("+")
 	require.NotEmpty(t, plus)
-	eq, ok := OperatorByOID(96)
+	byOID := map[types.OID]*Operator{}
+	for _, o := range Operators() {
+		byOID[o.OID] = o
+	}
+	eq, ok := byOID[96]
 	require.True(t, ok)
 	require.Equal(t, "=", eq.Name)
 	require.Equal(t, 3, eq.Strategy)
 	require.Equal(t, types.OID(518), eq.Negator)
-	ne, ok := OperatorByOID(eq.Negator)
+	ne, ok := byOID[eq.Negator]
 	require.True(t, ok)
 	require.Equal(t, "<>", ne.Name)
 	require.Equal(t, OperatorsByName("<>"), OperatorsByName("!="))

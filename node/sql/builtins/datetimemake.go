@@ -11,36 +11,6 @@ import (
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// CurrentTime says which of SQL's CURRENT_... the caller means: the parser has nodes for them.
-type CurrentTime uint8
-
-// The values of CurrentTime.
-const (
-	CurrentDate CurrentTime = iota
-	CurrentTimeTZ
-	CurrentTimestampTZ
-	LocalTime
-	LocalTimestamp
-)
-
-// Current evaluates CURRENT_DATE and its like at the transaction's start. typmod is -1 or the precision.
-func (ctx *EvalContext) Current(what CurrentTime, typmod int32) types.Datum {
-	now := pgtime.TimestampFromTime(ctx.txnTime())
-	c := pgtime.CivilTimestampTZ(now, ctx.location())
-	local := now + int64(c.Offset)*pgtime.MicrosPerSecond
-	switch what {
-	case CurrentDate:
-		return types.NewDate(int32(pgtime.TimestampToDate(local)))
-	case CurrentTimeTZ:
-		return types.NewTime(pgtime.PackTimeTZ(pgtime.RoundTime(pgtime.TimeOfDay(local), typmod), c.Offset))
-	case LocalTime:
-		return types.NewTime(pgtime.RoundTime(pgtime.TimeOfDay(local), typmod))
-	case LocalTimestamp:
-		return types.NewTimestamp(pgtime.RoundTimestamp(local, typmod))
-	}
-	return types.NewTimestamp(pgtime.RoundTimestamp(now, typmod))
-}
-
 func nowFuncs(r *registry) {
 	r.fn(func(ctx *EvalContext, _ []types.Datum) (types.Datum, error) {
 		return types.NewTimestamp(pgtime.TimestampFromTime(ctx.txnTime())), nil

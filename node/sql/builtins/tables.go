@@ -137,7 +137,6 @@ type tables struct {
 	procByOID  map[types.OID]*Proc
 	procByName map[string][]*Proc
 	ops        []*Operator
-	opByOID    map[types.OID]*Operator
 	opByName   map[string][]*Operator
 	casts      []*Cast
 	castByKey  map[castKey]*Cast
@@ -159,7 +158,7 @@ func load() *tables {
 func parseTables() *tables {
 	t := &tables{
 		procByOID: map[types.OID]*Proc{}, procByName: map[string][]*Proc{},
-		opByOID: map[types.OID]*Operator{}, opByName: map[string][]*Operator{},
+		opByName:  map[string][]*Operator{},
 		castByKey: map[castKey]*Cast{}, aggByOID: map[types.OID]*Aggregate{},
 	}
 	impls := newRegistry()
@@ -190,7 +189,6 @@ func parseTables() *tables {
 			Proc: t.procByOID[r.oid(10)], Restrict: r.f[11], Join: r.f[12], Strategy: int(r.oid(13)), Family: r.oid(14),
 		}
 		t.ops = append(t.ops, o)
-		t.opByOID[o.OID] = o
 		t.opByName[o.Name] = append(t.opByName[o.Name], o)
 	})
 	eachRow("pg_cast.tsv", castRows, 6, func(r row) {
@@ -262,12 +260,6 @@ func ProcsByName(name string) []*Proc { return load().procByName[name] }
 
 // Operators returns all operators in OID order.
 func Operators() []*Operator { return load().ops }
-
-// OperatorByOID returns an operator.
-func OperatorByOID(oid types.OID) (*Operator, bool) {
-	o, ok := load().opByOID[oid]
-	return o, ok
-}
 
 // OperatorsByName returns the overloads of an operator name. The parser's != is <>.
 func OperatorsByName(name string) []*Operator {

@@ -354,11 +354,6 @@ func (c *Collection) holds(ctx context.Context, n Name, e Entry) (bool, error) {
 	return nameOf(d) == n, nil
 }
 
-// Names lists the names of a class in a database and schema, in order.
-func (c *Collection) Names(ctx context.Context, class Class, db, schema ID) ([]Name, []Entry, error) {
-	return readNames(ctx, c.t, Name{Class: class, Database: db, Schema: schema})
-}
-
 // All returns every descriptor that is not dropped, by ID, as the transaction sees it. A schema
 // change may depend on it: the commit fails if one of them changes meanwhile.
 func (c *Collection) All(ctx context.Context) ([]Descriptor, error) {

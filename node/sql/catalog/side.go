@@ -117,10 +117,3 @@ func (c *Collection) LoadStatistics(ctx context.Context, tables []*Table) error 
 	}
 	return nil
 }
-
-// ForgetStatistics makes the node read all statistics again.
-func (m *Manager) ForgetStatistics() {
-	m.mu.Lock()
-	clear(m.stats)
-	m.mu.Unlock()
-}

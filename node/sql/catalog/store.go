@@ -43,24 +43,6 @@ func (n Name) key() keys.Key {
 	return append(k, n.Name...)
 }
 
-func nameSpan(n Name) keys.Span {
-	n.Name = ""
-	p := n.key()
-	return keys.Span{Key: p, EndKey: p.PrefixEnd()}
-}
-
-func decodeName(k keys.Key) (Name, error) {
-	p := keys.TablePrefix(namespaceTable)
-	if len(k) < len(p)+9 {
-		return Name{}, fmt.Errorf("catalog: namespace key %s is cut off", k)
-	}
-	k = k[len(p):]
-	return Name{
-		Class: Class(k[0]), Database: ID(binary.BigEndian.Uint32(k[1:])),
-		Schema: ID(binary.BigEndian.Uint32(k[5:])), Name: string(k[9:]),
-	}, nil
-}
-
 func (e Entry) encode() []byte {
 	enc := encoder{b: []byte{formatVersion}}
 	enc.uint(1, uint64(e.Kind))
@@ -116,27 +98,6 @@ func readDescriptor(ctx context.Context, t Txn, id ID) (Stored, error) {
 		return Stored{}, fmt.Errorf("catalog: descriptor %d: %w", id, err)
 	}
 	return Stored{Desc: d, Since: r.Version}, nil
-}
-
-// readNames lists the names of one class, database and schema, in order.
-func readNames(ctx context.Context, t Txn, n Name) ([]Name, []Entry, error) {
-	rows, err := t.Scan(ctx, nameSpan(n), 0)
-	if err != nil {
-		return nil, nil, err
-	}
-	ns, es := make([]Name, 0, len(rows)), make([]Entry, 0, len(rows))
-	for _, r := range rows {
-		name, err := decodeName(r.Key)
-		if err != nil {
-			return nil, nil, err
-		}
-		e, err := decodeEntry(r.Value)
-		if err != nil {
-			return nil, nil, err
-		}
-		ns, es = append(ns, name), append(es, e)
-	}
-	return ns, es, nil
 }
 
 // nameOf returns the name under which a descriptor is found.

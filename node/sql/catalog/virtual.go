@@ -14,7 +14,6 @@ import (
 type VirtualTable interface {
 	// ID is PostgreSQL's OID of the relation where it is fixed.
 	ID() ID
-	Schema() string
 	Name() string
 	Columns() []Column
 	// Rows emits the rows in no order. It may leave out rows that contradict q.Equal, and

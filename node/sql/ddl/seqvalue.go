@@ -201,6 +201,3 @@ func (q *Sequences) SetVal(ctx context.Context, id types.OID, value int64, calle
 	}
 	return nil
 }
-
-// Reset forgets the session's values (DISCARD SEQUENCES).
-func (q *Sequences) Reset() { q.current, q.blocks, q.last = nil, nil, 0 }

@@ -5,7 +5,6 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
-	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan"
 	"github.com/atolldb/atoll/node/sql/plan/physical"
@@ -15,11 +14,10 @@ import (
 // Inserter writes rows into a table outside a query: COPY FROM. It is one statement: all its
 // rows or none.
 type Inserter struct {
-	rt    *runtime
-	op    *insertOp
-	plan  *plan.InsertPlan
-	row   []types.Datum
-	count int64
+	rt   *runtime
+	op   *insertOp
+	plan *plan.InsertPlan
+	row  []types.Datum
 }
 
 // NewInserter returns an Inserter for rows of the plan's columns. The table's defaults are
@@ -68,18 +66,11 @@ func (i *Inserter) Insert(ctx context.Context, rows [][]types.Datum) error {
 		rows = rows[n:]
 		i.rt.x.Eval.Release(mark)
 	}
-	i.count = i.op.affected
 	return nil
 }
-
-// Count returns how many rows were written.
-func (i *Inserter) Count() int64 { return i.count }
 
 // Close gives the memory back.
 func (i *Inserter) Close() {
 	i.rt.x.Eval.Release(0)
 	i.rt.release(i.rt.ownMem)
 }
-
-// Table returns the table that is written.
-func (i *Inserter) Table() *catalog.Table { return i.plan.Node.Table }

@@ -70,7 +70,6 @@ func (w *world) Relation(_ context.Context, _, schema, name string) (*bind.Relat
 type virtualTable struct{}
 
 func (virtualTable) ID() catalog.ID { return 99 }
-func (virtualTable) Schema() string { return "pg_catalog" }
 func (virtualTable) Name() string   { return "pg_virtual" }
 func (virtualTable) Columns() []logical.VirtualColumn {
 	return []logical.VirtualColumn{

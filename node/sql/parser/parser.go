@@ -60,9 +60,6 @@ func (s *Statement) Fingerprint() string {
 	return fmt.Sprintf("text-%016x", h.Sum64())
 }
 
-// Source is the whole query string that the statement came in.
-func (s *Statement) Source() string { return s.source }
-
 // Position returns the 1-based character index in the query string of a node's location
 // (a byte offset, or -1); 0 when there is none.
 func (s *Statement) Position(location int32) int {

@@ -33,7 +33,6 @@ type table struct {
 var _ catalog.VirtualTable = (*table)(nil)
 
 func (t *table) ID() catalog.ID            { return t.id }
-func (t *table) Schema() string            { return t.schema }
 func (t *table) Name() string              { return t.name }
 func (t *table) Columns() []catalog.Column { return t.cols }
 

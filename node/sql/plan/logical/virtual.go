@@ -11,7 +11,6 @@ import (
 type VirtualTable interface {
 	// ID is the relation's OID (pg_class.oid).
 	ID() catalog.ID
-	Schema() string
 	Name() string
 	Columns() []VirtualColumn
 }
