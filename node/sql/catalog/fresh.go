@@ -59,7 +59,7 @@ func (f *Fresh) Check(ctx context.Context, t Txn) error {
 		if own, err := f.lock.wrote(f.keys[i], r); err != nil {
 			return err
 		} else if !own {
-			return pgerror.New(pgerrcode.SerializationFailure, "this node had lost its schema lease while it wrote the table anew").
+			return pgerror.New(pgerrcode.SerializationFailure, "this node had lost its schema lease while it rewrote the table").
 				WithHint("Run the statement again.")
 		}
 		conds[i] = condition(r)

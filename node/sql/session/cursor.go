@@ -17,7 +17,7 @@ import (
 // cursor is a cursor of DECLARE. It reads forward only.
 type cursor struct {
 	p    *prepared
-	run  *execution // nil once its rows are held
+	run  *runningPlan // nil once its rows are held
 	done bool
 	// hold: it outlives its transaction, whose commit puts its remaining rows into held.
 	hold bool

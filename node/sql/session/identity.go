@@ -69,7 +69,7 @@ func (f functions) TxnID() int64 {
 }
 
 // moreFollows reports whether the statement at hand is not all of its block.
-func (s *Session) moreFollows() bool { return !s.tx.last || s.tx.statements > 1 }
+func (s *Session) moreFollows() bool { return !s.tx.commitAfter || s.tx.statements > 1 }
 
 // definer shows the session to package ddl. It implements ddl.Session.
 type definer struct {

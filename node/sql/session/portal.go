@@ -96,11 +96,11 @@ type portal struct {
 	args    []types.Datum
 	columns []frontend.Column // as the client was told
 	copy    *copyStatement
-	run     *execution // a plan that is suspended
-	txn     *txn.Txn   // that run belongs to
-	depth   int        // how many savepoints were there when it was bound
-	blind   bool       // it inserts without the keys' locks, since its block commits next
-	locks   bool       // it did, and met one: it takes them
+	run     *runningPlan // a plan that is suspended
+	txn     *txn.Txn     // that run belongs to
+	depth   int          // how many savepoints were there when it was bound
+	blind   bool         // it inserts without the keys' locks, since its block commits next
+	locks   bool         // it did, and met one: it takes them
 }
 
 // Columns implements frontend.Portal.
@@ -195,19 +195,19 @@ func (pt *portal) once(ctx context.Context, f func(context.Context) error) error
 	})
 	if err != nil {
 		s.failBlock()
-		return s.explain(err)
+		return s.annotateError(err)
 	}
 	s.tx.pipelined = true
 	s.statementDone(false)
 	return nil
 }
 
-// startStatement opens the block if there is none, and the next statement in it. last says that an
+// startStatement opens the block if there is none, and the next statement in it. commitAfter says that an
 // implicit transaction ends with it.
-func (s *Session) startStatement(ctx context.Context, last bool) error {
+func (s *Session) startStatement(ctx context.Context, commitAfter bool) error {
 	t := s.kvTxn()
 	s.tx.statements++
-	s.tx.last = last && s.tx.implicit
+	s.tx.commitAfter = commitAfter && s.tx.implicit
 	t.Step()
 	if t.Isolation() == kv.ReadCommitted && !s.tx.parked {
 		s.oldest.Store(t.ReadTimestamp().WallNanos) // earlier statements' snapshots are done with
@@ -216,7 +216,7 @@ func (s *Session) startStatement(ctx context.Context, last bool) error {
 	case s.settle:
 		s.settle = false
 		return t.Settle(ctx, true)
-	case s.tx.statements == 1 && !s.tx.last:
+	case s.tx.statements == 1 && !s.tx.commitAfter:
 		t.Steady(s.tx.waits())
 	}
 	return nil
@@ -234,7 +234,7 @@ func (s *Session) serializeSchemaChange() {
 }
 
 // Run implements frontend.Portal.
-func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
+func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64, commitAfter bool) (suspended bool, tag string, err error) {
 	s, cmd := pt.p.s, pt.p.cmd
 	s.runs(pt.p.st.Text())
 	if s.tx != nil && s.tx.failed && (cmd == nil || !cmd.block) {
@@ -248,7 +248,7 @@ func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64
 			if err := s.mustBeAlone(cmd.alone); err != nil {
 				return err
 			}
-			last = true // the first of a pipeline is committed at once
+			commitAfter = true // the first of a pipeline is committed at once
 		}
 		if cmd != nil && !cmd.catalog {
 			if err = pt.told(); err == nil {
@@ -259,13 +259,13 @@ func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64
 			}
 			return err
 		}
-		suspended, tag, err = pt.retry(ctx, out, maxRows, last)
+		suspended, tag, err = pt.retry(ctx, out, maxRows, commitAfter)
 		return err
 	})
 	if err != nil {
 		pt.stop()
 		s.failBlock()
-		return false, "", s.explain(err)
+		return false, "", s.annotateError(err)
 	}
 	if s.tx != nil && !suspended {
 		s.tx.pipelined = true
@@ -283,7 +283,7 @@ func (s *Session) statementDone(onlyRead bool) {
 
 // retry runs the statement, and again after conflicts. If it is the last of an implicit block, that is
 // committed with it.
-func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
+func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int64, commitAfter bool) (suspended bool, tag string, err error) {
 	s := pt.p.s
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
 	settings := s.vars.assigned
@@ -293,10 +293,10 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 	}
 	for attempt := 0; ; attempt++ {
 		committing := false
-		suspended, tag, err = pt.step(ctx, out, maxRows, last)
+		suspended, tag, err = pt.step(ctx, out, maxRows, commitAfter)
 		if err == nil && s.tx.implicit && !suspended {
 			switch {
-			case last:
+			case commitAfter:
 				committing = true
 				err = s.tryCommit(ctx)
 			case s.tx.past != nil: // the next statement may read as of now
@@ -315,23 +315,23 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 	}
 }
 
-// step runs the plan, or the rest of it. last says that an implicit transaction commits next.
-func (pt *portal) step(ctx context.Context, out frontend.RowWriter, maxRows int64, last bool) (suspended bool, tag string, err error) {
+// step runs the plan, or the rest of it. commitAfter says that an implicit transaction commits next.
+func (pt *portal) step(ctx context.Context, out frontend.RowWriter, maxRows int64, commitAfter bool) (suspended bool, tag string, err error) {
 	s := pt.p.s
 	if pt.run != nil {
 		if pt.txn != s.tx.kv {
 			return false, "", pgerror.New(pgerrcode.InvalidCursorName, "the portal's transaction has ended")
 		}
-		s.statementEnv(ctx) // the statement that looked names up last has ended
+		s.statementEnv(ctx) // the statement that looked names up commitAfter has ended
 	}
 	if pt.run == nil {
 		if err := s.beginAsOf(ctx, pt.p.st); err != nil {
 			return false, "", err
 		}
-		if cmd := pt.p.cmd; cmd != nil && cmd.schema && last {
+		if cmd := pt.p.cmd; cmd != nil && cmd.schema && commitAfter {
 			s.serializeSchemaChange()
 		}
-		if err := s.startStatement(ctx, last); err != nil {
+		if err := s.startStatement(ctx, commitAfter); err != nil {
 			return false, "", err
 		}
 		if cmd := pt.p.cmd; cmd != nil {
@@ -344,7 +344,7 @@ func (pt *portal) step(ctx context.Context, out frontend.RowWriter, maxRows int6
 			return false, tag, err
 		}
 		// Only a statement that is all of its block, and sends no rows, can surely be run again.
-		pt.blind = !pt.locks && maxRows == 0 && s.tx.last && s.tx.statements == 1 && pt.p.plan.Columns == nil
+		pt.blind = !pt.locks && maxRows == 0 && s.tx.commitAfter && s.tx.statements == 1 && pt.p.plan.Columns == nil
 		if pt.blind {
 			s.tx.kv.LimitCommitWait(blindLockWait)
 		}
@@ -431,7 +431,7 @@ func (s *Session) restart(ctx context.Context, pt *portal, out frontend.RowWrite
 
 // leaving runs before the statement's first row leaves. From then on it can't be run again, so
 // that nothing may be uncertain to what it has still to read (SAFETY S14).
-func (e *execution) leaving() error {
+func (e *runningPlan) leaving() error {
 	s := e.s
 	if s.tx == nil || s.tx.kv.Settled() || !e.rows.Reading() || s.vars.integer("atoll.max_retries") == 0 ||
 		s.tx.isolation != kv.ReadCommitted && (s.tx.statements > 1 || len(s.tx.savepoints) > 0) {
@@ -454,9 +454,9 @@ func (s *Session) renewTxn() {
 	s.tx.kv, s.tx.statements, s.tx.parked = nil, 0, false
 }
 
-// explain makes an error that a client can act on: a key that exists already gets its
+// annotateError makes an error that a client can act on: a key that exists already gets its
 // constraint's name, wherever the violation showed, and a table its schema.
-func (s *Session) explain(err error) error {
+func (s *Session) annotateError(err error) error {
 	var exists *kv.ConditionFailedError
 	if errors.As(err, &exists) {
 		err = s.eng.duplicateKey(s, exists)

@@ -173,8 +173,8 @@ func sameColumns(a, b []frontend.Column) bool {
 	return true
 }
 
-// execution is a plan that runs.
-type execution struct {
+// runningPlan is a plan that has started and may have more rows.
+type runningPlan struct {
 	s     *Session
 	rows  *exec.Rows
 	batch *exec.Batch // not sent yet, from at on
@@ -185,7 +185,7 @@ type execution struct {
 }
 
 // open starts a plan in the block's transaction.
-func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, commitsNext bool) (*execution, error) {
+func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, commitsNext bool) (*runningPlan, error) {
 	defer s.opens(p.st)()
 	if err := s.loadRole(ctx); err != nil {
 		return nil, err
@@ -205,7 +205,7 @@ func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, com
 	if err != nil {
 		return nil, err
 	}
-	return &execution{s: s, rows: rows}, nil
+	return &runningPlan{s: s, rows: rows}, nil
 }
 
 // execContext is what a statement runs in.
@@ -234,7 +234,7 @@ func (s *Session) statementMemory() *exec.Memory {
 func (e *Engine) newRowID() int64 { return catalog.NewRowID(e.cfg.Node) }
 
 // send sends at most limit rows (0: all), and reports whether more may follow.
-func (e *execution) send(ctx context.Context, out frontend.RowWriter, limit int64) (n int64, more bool, err error) {
+func (e *runningPlan) send(ctx context.Context, out frontend.RowWriter, limit int64) (n int64, more bool, err error) {
 	out.BeforeLeaving(e.leaving)
 	defer e.s.catalogView().Running(nil)()
 	if t := e.s.tx.kv; e.parked {
@@ -278,15 +278,15 @@ func (e *execution) send(ctx context.Context, out frontend.RowWriter, limit int6
 }
 
 // park keeps what the statement sees for when it goes on after others.
-func (e *execution) park() {
+func (e *runningPlan) park() {
 	was := e.view
 	e.view, e.parked, e.s.tx.parked = e.s.tx.kv.View(), true, true
 	was.Close()
 }
 
-func (e *execution) tag() string { return e.rows.Tag() }
+func (e *runningPlan) tag() string { return e.rows.Tag() }
 
-func (e *execution) close() {
+func (e *runningPlan) close() {
 	e.view.Close()
 	e.rows.Close()
 }

@@ -125,7 +125,7 @@ func (s *Session) Sync(ctx context.Context, failed bool) error {
 		s.rollback()
 	}
 	if err != nil {
-		return s.explain(err) // it is not run again
+		return s.annotateError(err) // it is not run again
 	}
 	return nil
 }

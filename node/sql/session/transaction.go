@@ -33,7 +33,7 @@ type transaction struct {
 	parked      bool // a cursor or portal goes on at an earlier statement's snapshot
 	readOnlyNow bool // what readOnly is again when it no longer reads the past
 	pipelined   bool // a statement has ended, and the implicit block goes on
-	last        bool // the implicit block ends with the statement that runs
+	commitAfter bool // the implicit block ends with the statement that runs
 	started     time.Time
 	before      *assigned // the settings to go back to on ROLLBACK
 }
@@ -113,7 +113,7 @@ func (tx *transaction) waits() bool {
 }
 
 // single reports whether the transaction is that of one statement.
-func (tx *transaction) single() bool { return tx.last && tx.statements == 1 }
+func (tx *transaction) single() bool { return tx.commitAfter && tx.statements == 1 }
 
 func isolationLevel(name string) kv.Isolation {
 	switch name {
