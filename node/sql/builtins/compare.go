@@ -118,11 +118,11 @@ func compareFuncs(r *registry) {
 func crossDateCompare(r *registry) {
 	toTZ := func(ctx *EvalContext, ts int64) int64 { return pgtime.LocalToUTC(ts, ctx.location()) }
 	conv := map[string]func(*EvalContext, types.Datum) int64{
-		"date":      func(_ *EvalContext, d types.Datum) int64 { return dateToTimestampOrInf(d.Int()) },
+		"date":      func(_ *EvalContext, d types.Datum) int64 { return comparableDate(d.Int()) },
 		"timestamp": func(_ *EvalContext, d types.Datum) int64 { return d.Int() },
 	}
 	tz := map[string]func(*EvalContext, types.Datum) int64{
-		"date":        func(c *EvalContext, d types.Datum) int64 { return toTZ(c, dateToTimestampOrInf(d.Int())) },
+		"date":        func(c *EvalContext, d types.Datum) int64 { return toTZ(c, comparableDate(d.Int())) },
 		"timestamp":   func(c *EvalContext, d types.Datum) int64 { return toTZ(c, d.Int()) },
 		"timestamptz": func(_ *EvalContext, d types.Datum) int64 { return d.Int() },
 	}
@@ -151,13 +151,14 @@ func crossDateCompare(r *registry) {
 	}
 }
 
-// dateToTimestampOrInf is the date's midnight; a date beyond timestamps counts as infinite.
-func dateToTimestampOrInf(d int64) int64 {
+// comparableDate is the date's midnight. A date beyond the range of timestamps sorts after all finite
+// ones in every time zone, and before infinity.
+func comparableDate(d int64) int64 {
 	switch {
-	case d == int64(pgtime.DateInfinity) || d > 106751991:
+	case d == int64(pgtime.DateInfinity):
 		return pgtime.TimestampInfinity
 	case d == int64(pgtime.DateNegInfinity):
 		return pgtime.TimestampNegInfinity
 	}
-	return d * pgtime.MicrosPerDay
+	return min(d, pgtime.TimestampEndDate+2) * pgtime.MicrosPerDay
 }

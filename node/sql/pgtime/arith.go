@@ -33,6 +33,9 @@ func CheckDate(days int64) (int32, error) {
 	return int32(days), nil
 }
 
+// TimestampEndDate is 294277-01-01, the first date that no timestamp reaches.
+const TimestampEndDate = endTimestamp / MicrosPerDay
+
 // DateToTimestamp is the date's midnight.
 func DateToTimestamp(d int64) (int64, error) {
 	switch {
@@ -40,7 +43,7 @@ func DateToTimestamp(d int64) (int64, error) {
 		return TimestampInfinity, nil
 	case d == int64(DateNegInfinity):
 		return TimestampNegInfinity, nil
-	case d >= 106751991: // 294277-01-01 and on
+	case d >= TimestampEndDate:
 		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "date out of range for timestamp")
 	}
 	return d * MicrosPerDay, nil
