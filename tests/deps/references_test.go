@@ -109,7 +109,7 @@ var (
 	notInSlug  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 	inlineLink = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	linkTarget = regexp.MustCompile(`(?m)^\[([^\]]+)\]: +(\S+)`)
-	ruleLink   = regexp.MustCompile(`\[(S\d+)\]`)
+	ruleLink   = regexp.MustCompile(`\[(S\d+)\](?:$|[^(])`)
 )
 
 // TestLinksInDocuments follows relative links to files, and to headings in documents.
