@@ -83,7 +83,7 @@ fuzz: deps-test build ## random statements, by sqlsmith and in pairs that must a
 saturate: deps build ## 64 clients sort and join on all cores, and no lease may move: [FOR=10m]
 	go test ./tests/e2e -count=1 -timeout 0 -run '^TestSaturatedCores$$' -v -args -saturate $(or $(FOR),10m) | grep -v '^=== '
 
-# The stack has three zones; the kit replaces one of them by the fourth.
+# The stack has three zones; the suite replaces one of them by the fourth.
 zone-test: build ## lose zones of a stack under load: [STACK=local] (root; deploys it) or one that is up; [RUN=pattern]
 	cd tests/zonefailure/terratest && STACK=$(or $(STACK),local) ZONES=$${ZONES:-us-a,us-b,us-c,us-d} go test -count=1 -timeout 60m -v $(if $(RUN),-run '$(RUN)') ./...
 

@@ -30,7 +30,7 @@ type CertificatesArgs struct {
 // without a restart.
 //
 // A CA rotation overlaps: the bundle first trusts the old and the new CA; a Job waits until every
-// node accepts the new one; then the nodes' certificates are made anew, with one in which the old CA
+// node accepts the new one; then the nodes' certificates are created again, with one in which the old CA
 // vouches for the new one: clients that have only the old bundle connect all the same.
 // certificates.dropOldCA ends the overlap in a later update.
 type Certificates struct {

@@ -52,7 +52,7 @@ type Cluster struct {
 	// database, not here.
 	Password pulumi.StringOutput
 	// PasswordSet is the rotation whose password an update has set, known once the database has it; 0 while
-	// founding's counts.
+	// the bootstrap's counts.
 	PasswordSet pulumi.IntOutput
 	// Policy is the placement policy in force.
 	Policy pulumi.StringOutput
@@ -139,7 +139,7 @@ func (b *builder) identity() error {
 		b.base = append(b.base, s)
 		return s, err
 	}
-	// The founders are the first update's nodes for ever: founding again must ask for the same.
+	// The initial nodes are the first update's nodes for ever: bootstrapping again must ask for the same.
 	id, err := once("identity", b.n.identity(), map[string]string{"clusterID": uuid.NewString(), "founders": commas(b.n.allHosts(NodePort))})
 	if err != nil {
 		return err
@@ -268,8 +268,8 @@ func (b *builder) zones() error {
 		return err
 	}
 	retire, err := newJob(b.ctx, b.name+"-retire", b.n, jobSpec{
-		Step: retireStep, Login: true, Founded: true, Claims: true,
-		Args: []string{"node", "retire", "--claims", "--keep=" + commas(b.n.allHosts(NodePort)), "--http=" + commas(b.n.allHosts(HTTPPort)), foundedArg, "--timeout=" + b.n.Timeout.String()},
+		Step: retireStep, Login: true, Bootstrapped: true, Claims: true,
+		Args: []string{"node", "retire", "--claims", "--keep=" + commas(b.n.allHosts(NodePort)), "--http=" + commas(b.n.allHosts(HTTPPort)), bootstrappedArg, "--timeout=" + b.n.Timeout.String()},
 	}, b.in(pulumi.DependsOn(append(append(access, b.c.Certificates.ZoneSecret(b.n.Zones[0].Name)), b.base...)))...)
 	if err != nil {
 		return err
@@ -288,8 +288,8 @@ func (b *builder) zones() error {
 	return nil
 }
 
-// found founds the cluster, once, and waits until it is whole.
-func (b *builder) found() error {
+// bootstrap creates the cluster, once, and waits until it is whole.
+func (b *builder) bootstrap() error {
 	first := b.n.Zones[0].Name
 	found, err := newJob(b.ctx, b.name+"-found", b.n, jobSpec{
 		Step: "found", Identity: true, Password: b.n.superuser(), TLSSecret: b.n.tls(first),
@@ -302,7 +302,7 @@ func (b *builder) found() error {
 	// The steps of later updates know by it that silence is not a first installation. It goes with
 	// the StatefulSets when the stack is destroyed: kept volumes are then opened again zone by zone.
 	_, err = corev1.NewConfigMap(b.ctx, b.name+"-founded", &corev1.ConfigMapArgs{
-		Metadata: b.n.meta(b.n.founded(), nil), Data: pulumi.StringMap{"founded": pulumi.String("true")},
+		Metadata: b.n.meta(b.n.bootstrapped(), nil), Data: pulumi.StringMap{"founded": pulumi.String("true")},
 	}, b.in(pulumi.DependsOn([]pulumi.Resource{found}))...)
 	if err != nil {
 		return err

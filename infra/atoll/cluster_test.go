@@ -114,7 +114,7 @@ func TestServices(t *testing.T) {
 	}
 }
 
-// TestOrder: retire, then zone by zone with a wait after each, then the founding, then the last wait.
+// TestOrder: retire, then zone by zone with a wait after each, then the bootstrap, then the last wait.
 func TestOrder(t *testing.T) {
 	e := ok(t, nil, nil)
 	order := []string{"atoll-retire", "atoll-zone-us-a-nodes", "atoll-zone-us-a-wait", "atoll-zone-us-b-nodes", "atoll-zone-us-b-wait", "atoll-zone-us-c-nodes", "atoll-zone-us-c-wait", "atoll-found", "atoll-whole", "atoll-policy"}
@@ -142,7 +142,7 @@ func TestOrder(t *testing.T) {
 	require.Len(t, names, 7)
 }
 
-// TestSecondRunChangesNothing: random numbers are drawn anew and ignored; everything else is a
+// TestSecondRunChangesNothing: random numbers are drawn again and ignored; everything else is a
 // function of the configuration and the first numbers.
 func TestSecondRunChangesNothing(t *testing.T) {
 	first := ok(t, nil, nil)
@@ -236,7 +236,7 @@ func TestCertificatesAreRenewed(t *testing.T) {
 }
 
 // TestCARotationOverlaps: both CAs are trusted, every node is asked whether it accepts the new one,
-// then the certificates are made anew; the old one goes when that is said.
+// then the certificates are created again; the old one goes when that is said.
 func TestCARotationOverlaps(t *testing.T) {
 	first := ok(t, nil, nil)
 	require.True(t, first.get(t, "atoll-certificates-ca-1").protect)
@@ -343,7 +343,7 @@ func TestNewImageGoesThroughEveryStep(t *testing.T) {
 }
 
 // The stack's policy is put into force by its name if it is a ready one as it is, else as a text, and
-// anew whenever it is another one.
+// again whenever it is another one.
 func TestPolicyReachesTheCluster(t *testing.T) {
 	args := func(e *engine) string {
 		return fmt.Sprint(at(t, e.get(t, "atoll-policy").inputs, "spec.template.spec.containers.0.args"))
@@ -393,7 +393,7 @@ func TestOtherZonesRestartNone(t *testing.T) {
 	}
 	require.Contains(t, at(t, four.get(t, "atoll-join").inputs, "data.join"), "atoll-us-d-0.")
 	require.NotContains(t, at(t, other.get(t, "atoll-join").inputs, "data.join"), "atoll-us-b-0.")
-	// A founding member may be gone for good: whoever is there now says that the cluster stands.
+	// An initial member may be gone for good: the present nodes say that the cluster exists.
 	found := fmt.Sprint(at(t, other.get(t, "atoll-found").inputs, "spec.template.spec.containers.0.args"))
 	require.Contains(t, found, "--nodes=$(ATOLL_FOUNDERS) --later=atoll-us-a-0.")
 	require.Contains(t, found, "atoll-us-d-0.")
@@ -441,7 +441,7 @@ func TestKubernetesDeletesNoClaims(t *testing.T) {
 // A rotation gives the stack's connection strings a new one, and sets it once, whatever else changes.
 func TestPasswordRotation(t *testing.T) {
 	first := ok(t, nil, nil)
-	require.Empty(t, first.all["atoll-set-password"], "the first password is founding's")
+	require.Empty(t, first.all["atoll-set-password"], "the first password is the bootstrap's")
 	for _, job := range []string{"atoll-retire", "atoll-policy"} {
 		url := fmt.Sprint(at(t, first.get(t, job).inputs, "spec.template.spec.containers.0.env.1.value"))
 		require.Contains(t, url, "&sslcert=/certs/node.crt&sslkey=/certs/node.key", job)
@@ -478,7 +478,7 @@ func TestIdentityIsMadeOnceAndKept(t *testing.T) {
 	require.NotNil(t, c)
 	for _, name := range []string{"atoll-identity", "atoll-superuser", "atoll-password-seed", "atoll-certificates-ca-1", "atoll-certificates-node-seed-1"} {
 		m := e.get(t, name)
-		// The nodes' certificates are made anew at every rotation: the seed before has to go.
+		// The nodes' certificates are created again at every rotation: the seed before has to go.
 		require.Equal(t, name != "atoll-certificates-node-seed-1", m.protect, name)
 		require.Equal(t, []string{"data"}, m.ignore, name)
 	}

@@ -14,7 +14,7 @@
 //
 // retire moves data off nodes that the stack no longer has, and refuses where that is not
 // possible: where the nodes that stay could not keep the policies in force. policy, last of all,
-// puts the stack's policy into force. The waits make a new image go zone by zone; until the cluster was founded they
+// puts the stack's policy into force. The waits make a new image go zone by zone; until the cluster was bootstrapped they
 // end as soon as the zone's nodes answer. found is harmless when repeated.
 //
 // Nothing happens in a preview or inside an Apply but computing.

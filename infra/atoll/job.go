@@ -22,8 +22,8 @@ type jobSpec struct {
 	Identity bool
 	// Password names a Secret whose password is mounted as a file.
 	Password string
-	// Founded gives ATOLL_FOUNDED, which is true once the cluster was founded.
-	Founded bool
+	// Bootstrapped gives ATOLL_FOUNDED, which is true once the cluster was bootstrapped.
+	Bootstrapped bool
 	// Claims lets the step delete volume claims.
 	Claims bool
 	// Trigger makes the Job run again when it changes, beside the arguments and the image.
@@ -32,8 +32,8 @@ type jobSpec struct {
 	Once bool
 }
 
-// foundedArg says whether a cluster was founded; the variable is optional.
-const foundedArg = "--founded=$(ATOLL_FOUNDED)"
+// bootstrappedArg says whether a cluster was bootstrapped; the variable is optional.
+const bootstrappedArg = "--founded=$(ATOLL_FOUNDED)"
 
 // jobSlack is what a Job may take beyond the time-out of its command: to pull the image and to
 // start.
@@ -48,7 +48,7 @@ func newJob(ctx *pulumi.Context, name string, n names, s jobSpec, opts ...pulumi
 	if s.Once {
 		hash, ignore = contentHash(s.Step), []string{"spec"}
 	}
-	// A failed Job is made anew by the next update.
+	// A failed Job is created again by the next update.
 	meta := n.meta(n.Name+"-"+s.Step+"-"+hash, map[string]string{"pulumi.com/replaceUnready": "true"}, labelRole, "job")
 	deadline := n.Timeout + jobSlack
 	labels := n.labels(labelRole, "job")
@@ -114,9 +114,9 @@ func (n names) jobPod(s jobSpec) *corev1.PodSpecArgs {
 			plainEnv("ATOLL_URL", "postgresql://"+Superuser+":$(ATOLL_PASSWORD)@"+n.service(n.sql())+":26257/postgres?sslmode=verify-full&sslrootcert="+certsDir+"/ca.crt"+
 				"&sslcert="+certsDir+"/node.crt&sslkey="+certsDir+"/node.key"))
 	}
-	if s.Founded {
+	if s.Bootstrapped {
 		env = append(env, &corev1.EnvVarArgs{Name: pulumi.String("ATOLL_FOUNDED"), ValueFrom: &corev1.EnvVarSourceArgs{
-			ConfigMapKeyRef: &corev1.ConfigMapKeySelectorArgs{Name: pulumi.String(n.founded()), Key: pulumi.String("founded"), Optional: pulumi.Bool(true)}}})
+			ConfigMapKeyRef: &corev1.ConfigMapKeySelectorArgs{Name: pulumi.String(n.bootstrapped()), Key: pulumi.String("founded"), Optional: pulumi.Bool(true)}}})
 	}
 	if s.Identity {
 		env = append(env, secretEnv("ATOLL_CLUSTER_ID", n.identity(), "clusterID"), secretEnv("ATOLL_FOUNDERS", n.identity(), "founders"))

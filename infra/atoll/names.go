@@ -33,7 +33,7 @@ const (
 )
 
 // skipAwait is annotated where a provider should not wait for Kubernetes to call an object
-// ready: a node is ready only once the cluster is founded, which is a later step of the graph.
+// ready: a node is ready only once the cluster is bootstrapped, which is a later step of the graph.
 var skipAwait = map[string]string{"pulumi.com/skipAwait": "true"}
 
 // takeBack is annotated everywhere: what was changed by hand belongs to the stack again at the
@@ -51,7 +51,7 @@ func (n names) set(zone string) string     { return n.Name + "-" + zone }
 func (n names) trust() string              { return n.Name + "-ca" }
 func (n names) tls(zone string) string     { return n.Name + "-tls-" + zone }
 func (n names) identity() string           { return n.Name + "-identity" }
-func (n names) founded() string            { return n.Name + "-founded" }
+func (n names) bootstrapped() string       { return n.Name + "-founded" }
 func (n names) joinList() string           { return n.Name + "-join" }
 func (n names) superuser() string          { return n.Name + "-superuser" }
 func (n names) retire() string             { return n.Name + "-retire" }

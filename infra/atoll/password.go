@@ -34,7 +34,7 @@ func passwordOf(b []byte) string {
 	return string(out)
 }
 
-// password is the superuser's: the first one is random, and founding sets it. Each later one is a pure
+// password is the superuser's: the first one is random, and the bootstrap sets it. Each later one is a pure
 // function of a seed and its number, so that it is the same in every run.
 func (b *builder) password(first, seed *corev1.Secret) pulumi.StringOutput {
 	n := b.n.PasswordRotation

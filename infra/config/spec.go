@@ -46,7 +46,7 @@ type Spec struct {
 	Endpoint         Endpoint
 	Monitoring       bool
 	DeadAfter        DeadAfter
-	// Timeout bounds every Job between resources (founding, moving replicas, waiting).
+	// Timeout bounds every Job between resources (bootstrap, moving replicas, waiting).
 	Timeout time.Duration
 }
 
@@ -60,7 +60,7 @@ type Zone struct {
 	Attributes []string
 }
 
-// DeadAfter is how long who is silent is expected back, until its replicas are made anew: a node while
+// DeadAfter is how long a silent node or zone is expected back, until its replicas are rebuilt: a node while
 // others of its zone answer, a whole zone, and a node whose volume was replaced by an empty one.
 type DeadAfter struct{ Node, Zone, Volume time.Duration }
 

@@ -29,7 +29,7 @@ func identify(pid int) (process, error) {
 	return process{PID: pid, Start: start, Boot: boot}, err
 }
 
-// bootID names this run of the machine: process numbers and start times begin anew with the next.
+// bootID names this run of the machine: process numbers and start times begin again with the next.
 func bootID() (string, error) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	return strings.TrimSpace(string(b)), err

@@ -1,5 +1,5 @@
 // Package pki makes certificates as a pure function of seeds: the same seed, times and names give
-// the same bytes. So a program that runs again changes nothing, and a certificate is made anew
+// the same bytes. So a program that runs again changes nothing, and a certificate is created again
 // exactly when what it depends on changes. The seeds are random, are made once, and live where
 // the private keys would.
 //

@@ -68,7 +68,7 @@ func TestVerifies(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// Whoever knows the old CA only accepts a node of the next one that sends the cross certificate.
+// A client that knows only the old CA accepts a node of the next one that sends the cross certificate.
 func TestCross(t *testing.T) {
 	old := ca(t, 1)
 	next, err := CA("test 2", seed(2), issued.AddDate(1, 0, 0))

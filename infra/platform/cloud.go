@@ -64,7 +64,7 @@ func (c cloud) Prepare(ctx *pulumi.Context, name string, spec *config.Spec) (*Ta
 	if err != nil {
 		return nil, err
 	}
-	// A rotated CA or a new address is the same cluster: only another one makes its objects anew.
+	// A rotated CA or a new address is the same cluster: only another one replaces its objects.
 	p, err := kubernetes.NewProvider(ctx, name+"-kubernetes", &kubernetes.ProviderArgs{EnableServerSideApply: pulumi.Bool(true),
 		Kubeconfig: m.kubeconfig, ClusterIdentifier: m.cluster, EnableSecretMutable: pulumi.Bool(true), EnableConfigMapMutable: pulumi.Bool(true)}, pulumi.Parent(parent))
 	if err != nil {

@@ -70,7 +70,7 @@ func (Existing) Prepare(ctx *pulumi.Context, name string, spec *config.Spec) (*T
 		return nil, errors.New("atoll:zones is empty and atoll:inspect is false; name the zones, or let the cluster be looked at")
 	}
 	// By default the provider takes a new address in the kubeconfig for another cluster, and Secrets for
-	// immutable: it would delete what runs and make it anew.
+	// immutable: it would delete what runs and make it again.
 	args := &kubernetes.ProviderArgs{EnableServerSideApply: pulumi.Bool(true), ClusterIdentifier: pulumi.String(s.Namespace + "/" + s.Name),
 		EnableSecretMutable: pulumi.Bool(true), EnableConfigMapMutable: pulumi.Bool(true)}
 	if s.Kubeconfig != "" {

@@ -187,7 +187,7 @@ func (c *cluster) inspectVolumes(ctx context.Context, s *config.Spec, add func(s
 			zones, err := c.volumeZones(ctx, pvc.Spec.VolumeName)
 			switch {
 			case errors.Is(err, errNotFound):
-				add("claim %s/%s is bound to volume %q, which is gone: its data is lost; if the other zones have it, delete the claim and the node's data is made anew", s.Namespace, claim, pvc.Spec.VolumeName)
+				add("claim %s/%s is bound to volume %q, which is gone: its data is lost; if the other zones have it, delete the claim and the node's data is rebuilt", s.Namespace, claim, pvc.Spec.VolumeName)
 			case err != nil:
 				return err
 			case len(zones) > 0 && !slices.Contains(zones, z.Name):

@@ -36,7 +36,7 @@ var sdks = map[string]sdk{
 	"azure": {"github.com/pulumi/pulumi-azure/sdk/v6", "h1:yeeEx5Jii96ViQytKvfURMmdfAwMWV9WubxRTUeO+iY=", "go/azure", aks.version},
 }
 
-var rewrite = flag.Bool("rewrite", false, "write testdata/properties anew")
+var rewrite = flag.Bool("rewrite", false, "write testdata/properties again")
 
 const propertiesFile = "testdata/properties"
 

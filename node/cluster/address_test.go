@@ -13,16 +13,16 @@ import (
 	"github.com/atolldb/atoll/node/storage"
 )
 
-// A node started once without its volume, and joined anew at its address. Its volume is back, and
+// A node started once without its volume, and joined again at its address. Its volume is back, and
 // the node counts again, not the one that is gone.
 func TestANodeThatIsBackAtItsAddressCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := rpc.NewMemNet(1)
 		client := net.Listen("client")
 		nodes := []*testNode{start(t, net, "a", storage.MemFS()), start(t, net, "b", storage.MemFS())}
-		founded, err := Init(t.Context(), client, "x", []string{"a", "b"}, "")
+		bootstrapped, err := Init(t.Context(), client, "x", []string{"a", "b"}, "")
 		require.NoError(t, err)
-		p := founded.Plan
+		p := bootstrapped.Plan
 		sender := &mapSender{m: map[string]kv.KeyValue{}, ts: p.CreatedAt}
 		for _, d := range p.InitialData() {
 			sender.m[string(d.Key)] = kv.KeyValue{Value: d.Value, Version: p.Timestamp()}
@@ -67,7 +67,7 @@ func TestReplaces(t *testing.T) {
 		"joined there":                {NodeInfo{ID: 4, Addr: "a", Joined: "a"}, true},
 		"has just joined there":       {NodeInfo{ID: 4, Addr: "a", Joined: "a", State: Joining}, true},
 		"moved there":                 {NodeInfo{ID: 2, Addr: "a", Joined: "b"}, false},
-		"moved there, founded":        {NodeInfo{ID: 2, Addr: "a", Claim: 1}, false},
+		"moved there, bootstrapped":   {NodeInfo{ID: 2, Addr: "a", Claim: 1}, false},
 		"joined there and moved on":   {NodeInfo{ID: 4, Addr: "b", Joined: "a"}, false},
 		"joined there and is retired": {NodeInfo{ID: 4, Addr: "a", Joined: "a", State: Decommissioned}, false},
 	} {

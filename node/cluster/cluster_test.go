@@ -101,7 +101,7 @@ func (n *testNode) wait() Result {
 	return r
 }
 
-func TestFoundingRepeatsRefusesAndRecovers(t *testing.T) {
+func TestBootstrapRepeatsRefusesAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		net := rpc.NewMemNet(1)
 		addrs := []string{"a", "b", "c"}
@@ -110,7 +110,7 @@ func TestFoundingRepeatsRefusesAndRecovers(t *testing.T) {
 			nodes = append(nodes, start(t, net, a, storage.MemFS()))
 		}
 		client := net.Listen("client")
-		// A member that does not answer: nothing is founded.
+		// A member that does not answer: nothing is bootstrapped.
 		_, err := Init(t.Context(), client, "one", []string{"a", "b", "nobody"}, "")
 		require.ErrorContains(t, err, "nobody")
 		// A node bound to another plan refuses; the others have accepted but found nothing.
@@ -152,7 +152,7 @@ func TestFoundingRepeatsRefusesAndRecovers(t *testing.T) {
 		require.NoError(t, err)
 		require.Nil(t, left, "it was not proposed to again")
 
-		// Founding members are gone, one or all of them: who came later knows that the cluster stands.
+		// Initial members are gone, one or all of them: later nodes know that the cluster exists.
 		again, err = Init(t.Context(), client, "one", []string{"a", "b", "nobody"}, "")
 		require.NoError(t, err)
 		require.Len(t, again.Nodes, 1)
@@ -160,7 +160,7 @@ func TestFoundingRepeatsRefusesAndRecovers(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "c", again.Nodes[0].Addr)
 		_, err = Init(t.Context(), client, "two", []string{"a"}, "", "nobody")
-		require.ErrorContains(t, err, "node at nobody does not answer", "nothing is founded beside a node that may belong to a cluster")
+		require.ErrorContains(t, err, "node at nobody does not answer", "nothing is bootstrapped beside a node that may belong to a cluster")
 		for _, n := range nodes {
 			n.stop()
 		}
@@ -193,9 +193,9 @@ func TestJoinDirectoryAndBootCounter(t *testing.T) {
 		net := rpc.NewMemNet(1)
 		client := net.Listen("client")
 		a := start(t, net, "a", storage.MemFS())
-		founded, err := Init(t.Context(), client, "x", []string{"a"}, "")
+		bootstrapped, err := Init(t.Context(), client, "x", []string{"a"}, "")
 		require.NoError(t, err)
-		p := founded.Plan
+		p := bootstrapped.Plan
 		sender := &mapSender{m: map[string]kv.KeyValue{}}
 		for _, d := range p.InitialData() {
 			sender.m[string(d.Key)] = kv.KeyValue{Value: d.Value, Version: p.Timestamp()}
@@ -242,7 +242,7 @@ func TestJoinDirectoryAndBootCounter(t *testing.T) {
 		require.Equal(t, Draining, n.State)
 		require.Equal(t, []keys.NodeID{1, 2}, db.Nodes())
 
-		// Where founding members were replaced, and where nodes were added, the cluster stands.
+		// Where initial members were replaced, and where nodes were added, the cluster stands.
 		for _, addrs := range [][]string{{"a", "b", "c"}, {"b", "c"}} {
 			again, err := Init(t.Context(), client, "x", addrs, "")
 			require.NoError(t, err, addrs)
@@ -286,9 +286,9 @@ func TestAnnounceToAnotherCluster(t *testing.T) {
 		client := net.Listen("client")
 		nodes := []*testNode{start(t, net, "a", storage.MemFS()), start(t, net, "b", storage.MemFS())}
 		other := start(t, net, "other", storage.MemFS())
-		founded, err := Init(t.Context(), client, "x", []string{"a", "b"}, "")
+		bootstrapped, err := Init(t.Context(), client, "x", []string{"a", "b"}, "")
 		require.NoError(t, err)
-		p := founded.Plan
+		p := bootstrapped.Plan
 		_, err = Init(t.Context(), client, "y", []string{"other"}, "")
 		require.NoError(t, err)
 		sender := &mapSender{m: map[string]kv.KeyValue{}, ts: p.CreatedAt}

@@ -508,7 +508,7 @@ func joined(s NodeState) NodeState {
 	return s
 }
 
-// announceAt exchanges directories with whoever listens at the addresses of --join.
+// announceAt exchanges directories with the nodes at the addresses of --join.
 func (s *Service) announceAt(ctx context.Context) {
 	for _, addr := range s.join {
 		if addr == s.self.Addr {

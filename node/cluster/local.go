@@ -184,7 +184,7 @@ func nodeKey(prefix string, node keys.NodeID) []byte {
 	return binary.BigEndian.AppendUint32([]byte(prefix), uint32(node))
 }
 
-// Plan returns the founding plan that this node accepted, and which member it is.
+// Plan returns the bootstrap plan that this node accepted, and which member it is.
 func (l *Local) Plan() (p *Plan, self keys.NodeID, err error) {
 	b, ok, err := l.log.GetLocal([]byte(planKey))
 	if err != nil || !ok {
@@ -197,7 +197,7 @@ func (l *Local) Plan() (p *Plan, self keys.NodeID, err error) {
 	return &pr.Plan, pr.Self, nil
 }
 
-// ErrOtherPlan refuses a founding plan because this node is bound otherwise.
+// ErrOtherPlan refuses a bootstrap plan because this node is bound otherwise.
 var ErrOtherPlan = errors.New("cluster: this node has accepted another plan or belongs to a cluster")
 
 // accept stores a plan durably, unless the node is bound to another one (S28).
@@ -241,14 +241,14 @@ func (l *Local) commit(clusterID string) error {
 	return l.setIdentityLocked(id, orBaseline(p.ClusterVersion))
 }
 
-// admit gives the node the identity that a founded cluster handed it, and that cluster's versions.
+// admit gives the node the identity that a bootstrapped cluster handed it, and that cluster's versions.
 func (l *Local) admit(id Identity, v versions) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if p, _, err := l.Plan(); err != nil {
 		return err
 	} else if p != nil {
-		return fmt.Errorf("%w: cluster %q, as a founding member", ErrOtherPlan, p.ClusterID)
+		return fmt.Errorf("%w: cluster %q, as an initial member", ErrOtherPlan, p.ClusterID)
 	}
 	if err := l.reads.Check(orBaseline(v.Active)); err != nil {
 		return err

@@ -48,7 +48,7 @@ func (p *Plan) InitialRanges() [2]kv.RangeDescriptor {
 	return [2]kv.RangeDescriptor{meta.Clone(), data.Clone()}
 }
 
-// Timestamp is the version of everything that a founding writes.
+// Timestamp is the version of everything that the bootstrap writes.
 func (p *Plan) Timestamp() hlc.Timestamp { return hlc.Timestamp{WallNanos: p.CreatedAt} }
 
 // InitialData returns the keys and values with which the cluster begins, in key order.

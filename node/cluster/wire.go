@@ -65,7 +65,7 @@ type NodeInfo struct {
 	Lost bool
 	// Claim orders the nodes that announced themselves at one address: the last one has the highest.
 	Claim int64
-	// Joined is the address at which the node joined; empty for founding members.
+	// Joined is the address at which the node joined; empty for initial members.
 	Joined string
 }
 
@@ -165,10 +165,10 @@ func decodeIdentity(b []byte) (Identity, error) {
 	return id, err
 }
 
-// Plan is what a cluster is founded from: the first ranges depend on nothing else.
+// Plan is what a cluster is bootstrapped from: the first ranges depend on nothing else.
 type Plan struct {
 	ClusterID string
-	CreatedAt int64 // Unix nanoseconds, from the clock of whoever ran init
+	CreatedAt int64 // Unix nanoseconds, from the clock of the machine that ran init
 	Members   []NodeInfo
 	// Verifier is the first user's SCRAM-SHA-256 verifier; empty: no password.
 	Verifier string

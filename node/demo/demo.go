@@ -1,5 +1,5 @@
 // Package demo runs a whole cluster on one machine: a process per node, so that killing a
-// zone is SIGKILL and pausing it is SIGSTOP. It founds the cluster, restarts nodes that end
+// zone is SIGKILL and pausing it is SIGSTOP. It bootstraps the cluster, restarts nodes that end
 // by themselves, and takes orders (kill, pause, isolate, heal) on a Unix socket.
 package demo
 
@@ -146,7 +146,7 @@ func Run(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
-	if err := d.found(ctx); err != nil {
+	if err := d.bootstrap(ctx); err != nil {
 		return d.explain(err)
 	}
 	if err := d.awaitReady(ctx); err != nil {

@@ -17,14 +17,14 @@ const planVersion = 1
 
 // Plan is what a demo's store remembers: its members. Ports may change between runs.
 type Plan struct {
-	Version   int      `json:"version"`
-	ClusterID string   `json:"cluster_id"`
-	Founded   bool     `json:"founded"`
-	Zones     []string `json:"zones"`
-	PerZone   int      `json:"nodes_per_zone"`
-	SQLPort   int      `json:"sql_port"`
-	HTTPPort  int      `json:"http_port"`
-	PeerPort  int      `json:"peer_port"`
+	Version      int      `json:"version"`
+	ClusterID    string   `json:"cluster_id"`
+	Bootstrapped bool     `json:"founded"`
+	Zones        []string `json:"zones"`
+	PerZone      int      `json:"nodes_per_zone"`
+	SQLPort      int      `json:"sql_port"`
+	HTTPPort     int      `json:"http_port"`
+	PeerPort     int      `json:"peer_port"`
 }
 
 // Member is one node of a demo.

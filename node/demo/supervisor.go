@@ -43,9 +43,9 @@ func newSupervisor(cfg Config, plan *Plan) *supervisor {
 	return d
 }
 
-// found founds the cluster once (SAFETY S28); repeating it is harmless.
-func (d *supervisor) found(ctx context.Context) error {
-	if d.plan.Founded {
+// bootstrap creates the cluster once (SAFETY S28); repeating it is harmless.
+func (d *supervisor) bootstrap(ctx context.Context) error {
+	if d.plan.Bootstrapped {
 		return nil
 	}
 	peers := make([]string, len(d.nodes))
@@ -59,7 +59,7 @@ func (d *supervisor) found(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("atoll init: %w\n%s", err, strings.TrimSpace(string(out)))
 	}
-	d.plan.Founded = true
+	d.plan.Bootstrapped = true
 	return d.plan.save(d.cfg.Store)
 }
 

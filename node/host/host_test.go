@@ -49,12 +49,12 @@ func open(ctx context.Context, t testing.TB, fs storage.FS, dir, addr, zone stri
 	})
 }
 
-// startCluster founds a cluster of n nodes over TCP on loopback and real disks.
+// startCluster bootstraps a cluster of n nodes over TCP on loopback and real disks.
 func startCluster(t testing.TB, n int) ([]*host.Node, []string) { //nolint:unparam // the calls say how large their cluster is
 	return startClusterOn(t, make([]storage.FS, n))
 }
 
-// startClusterOn founds a cluster with a node for each disk; nil is the real one.
+// startClusterOn bootstraps a cluster with a node for each disk; nil is the real one.
 func startClusterOn(t testing.TB, disks []storage.FS) ([]*host.Node, []string) {
 	n := len(disks)
 	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)

@@ -113,7 +113,7 @@ type Node struct {
 	bound      *cluster.ClockBound
 }
 
-// Open opens the store and waits until the node has an identity (founded or admitted),
+// Open opens the store and waits until the node has an identity (bootstrapped or admitted),
 // then starts everything. After an error nothing is left running.
 func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	if cfg.Registerer == nil {

@@ -59,7 +59,7 @@ func newVirtualOf(t *testing.T, voters int, zones ...string) *virtual {
 		go func() { done <- m.start() }()
 	}
 	v.client = v.net.Listen("client")
-	v.eventually("the cluster is founded", func() bool {
+	v.eventually("the cluster is bootstrapped", func() bool {
 		_, err := cluster.Init(t.Context(), v.client, "c", addrs, "")
 		return err == nil
 	})

@@ -51,7 +51,7 @@ func (m *member) stop() {
 	}
 }
 
-// startMembers founds a cluster whose nodes are stopped when the test ends.
+// startMembers bootstraps a cluster whose nodes are stopped when the test ends.
 func startMembers(t *testing.T, disks []storage.FS) []*member {
 	nodes, dirs := startClusterOn(t, disks)
 	var all []*member

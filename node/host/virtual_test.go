@@ -32,7 +32,7 @@ func (s skewedTime) Read() hlc.Reading {
 	return r
 }
 
-// startVirtual founds a cluster inside a synctest bubble, with one node for each clock offset.
+// startVirtual bootstraps a cluster inside a synctest bubble, with one node for each clock offset.
 // Messages take no time, and leases stay where they are.
 func startVirtual(t *testing.T, tune func(*Config), offsets ...time.Duration) ([]*Node, *rpc.MemNet) {
 	net := rpc.NewMemNet(1)

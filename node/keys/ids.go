@@ -7,6 +7,6 @@ type NodeID int32
 // RangeID names a range for ever. It starts at 1.
 type RangeID int64
 
-// ReplicaID names one replica of one range for ever: a replica added anew gets a
+// ReplicaID names one replica of one range for ever: a replica added again gets a
 // new ID, also on the same node (SAFETY S18). It starts at 1.
 type ReplicaID int64

@@ -126,7 +126,7 @@ func ClusterVersion() Key { return System("cluster-version") }
 // Events returns what the keys of all nodes' events begin with (package events).
 func Events() Key { return System("event/") }
 
-// SuperuserVerifier returns the system key in which a founding leaves the first user's password
+// SuperuserVerifier returns the system key in which the bootstrap leaves the first user's password
 // verifier for the catalog, which takes it away.
 func SuperuserVerifier() Key { return System("superuser-verifier") }
 

@@ -110,7 +110,7 @@ const (
 	RetryLockLost                          // a lock was lost and somebody wrote meanwhile (S26)
 	RetryCommitDeadline                    // a descriptor lease ran out (S27)
 	RetryUncertainty                       // a version in the uncertainty interval
-	RetryLockPromise                       // what LockClaim.Until promises ran out; the coordinator asks anew
+	RetryLockPromise                       // what LockClaim.Until promises ran out; the coordinator asks again
 )
 
 // String returns the reason in words.

@@ -281,7 +281,7 @@ func TestLaterTermIsRemembered(t *testing.T) {
 		c.net.Isolate(3)
 		time.Sleep(2 * time.Second)
 		r := c.node(1).reps[1]
-		for range 2 { // it stands anew once a second
+		for range 2 { // it stands again once a second
 			later := r.r.CurrentTerm() + 10
 			require.NoError(t, c.node(2).reps[1].tr.RaiseTerm(later))
 			time.Sleep(5 * time.Millisecond)

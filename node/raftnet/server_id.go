@@ -12,7 +12,7 @@ import (
 )
 
 // ServerID returns raft's name of a replica, "n<node>/<replica>". It is its address as well, but
-// for the mark of a witness (S29: never host:port). A replica that is added anew has a
+// for the mark of a witness (S29: never host:port). A replica that is added again has a
 // new replica ID, so that a server ID is never reused (S18).
 func ServerID(node keys.NodeID, replica keys.ReplicaID) raft.ServerID {
 	b := make([]byte, 0, 24)
@@ -23,7 +23,7 @@ func ServerID(node keys.NodeID, replica keys.ReplicaID) raft.ServerID {
 }
 
 // witnessMark follows the server ID in the address of a witness. A replica is a witness, or holds
-// data, under its ID for ever; so whoever knows the raft configuration knows what each server is,
+// data, under its ID for ever; so the raft configuration tells what each server is,
 // also where the range's descriptor is behind it (S19, S22).
 const witnessMark = "+witness"
 

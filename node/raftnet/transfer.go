@@ -42,7 +42,7 @@ func (t *RangeTransport) Transfer(ctx context.Context, target raft.ServerID, why
 	}
 	t.transferWhy.Store(&why)
 	done := make(chan error, 1)
-	// Whoever asked may not wait to the end. What a transfer leaves behind is seen to all the same.
+	// The caller may not wait to the end. What a transfer leaves behind is seen to all the same.
 	if !t.router.spawn(func() { done <- t.runTransfer(r, term, target) }) {
 		return ErrTransportClosed
 	}
@@ -54,7 +54,7 @@ func (t *RangeTransport) Transfer(ctx context.Context, target raft.ServerID, why
 	}
 }
 
-// runTransfer has raft transfer the leadership, and has this node elected anew where that fails.
+// runTransfer has raft transfer the leadership, and has this node elected again where that fails.
 func (t *RangeTransport) runTransfer(r *raft.Raft, term uint64, target raft.ServerID) error {
 	f := r.LeadershipTransferToServer(target, raft.ServerAddress(target))
 	done, end := make(chan error, 1), make(chan struct{})

@@ -114,10 +114,10 @@ func DecodePlan(b []byte) (*Plan, error) {
 		return nil, err
 	}
 	if p.Version != PlanVersion {
-		return nil, fmt.Errorf("%w: a plan of version %d, this binary reads %d: make the plan anew", ErrCorrupt, p.Version, PlanVersion)
+		return nil, fmt.Errorf("%w: a plan of version %d, this binary reads %d: make the plan again", ErrCorrupt, p.Version, PlanVersion)
 	}
 	if sum := p.checksum(); sum == "" || p.ID != sum {
-		return nil, fmt.Errorf("%w: the plan's ID is %q and its checksum %q: it was changed after it was made; make it anew", ErrCorrupt, p.ID, sum)
+		return nil, fmt.Errorf("%w: the plan's ID is %q and its checksum %q: it was changed after it was made; make it again", ErrCorrupt, p.ID, sum)
 	}
 	return p, p.validate()
 }

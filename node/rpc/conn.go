@@ -17,7 +17,7 @@ import (
 // conn is one TCP connection after its handshake. Requests flow from the side that
 // dialed to the side that listens; answers flow back.
 //
-// Writing combines: frames are appended to buf; whoever finds no writer active becomes
+// Writing combines: frames are appended to buf; a sender that finds no writer active becomes
 // it, so that frames that arrive during a write share the next one. MethodRaftAppend
 // writes on its caller's goroutine (no hop), all else on the connection's writer.
 type conn struct {

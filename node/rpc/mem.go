@@ -77,7 +77,7 @@ func (n *MemNet) Node(id keys.NodeID) *MemNode {
 }
 
 // Listen returns a new endpoint without identity at addr, for nodes that still have to
-// be founded or to join; see MemNode.SetIdentity.
+// be bootstrapped or to join; see MemNode.SetIdentity.
 func (n *MemNet) Listen(addr string) *MemNode {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -529,7 +529,7 @@ func (e *MemNode) Notify(to keys.NodeID, class Class, method Method, payload []b
 	time.AfterFunc(delay, run)
 }
 
-// Close implements Network. Whoever waits for an answer of this endpoint sees the
+// Close implements Network. A caller that waits for an answer of this endpoint sees the
 // connection break, unless the link is cut: then it waits for the loss timeout.
 func (e *MemNode) Close() error {
 	e.mu.Lock()

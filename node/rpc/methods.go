@@ -68,13 +68,13 @@ const (
 
 	MethodDirectoryGet    Method = 40
 	MethodDirectoryUpdate Method = 41
-	// MethodDirectoryAnnounce exchanges directories with whoever listens at an address
+	// MethodDirectoryAnnounce exchanges directories with the node at an address
 	// (CallAddr): addresses in the directory may be out of date, on both sides.
 	MethodDirectoryAnnounce Method = 42
 	// MethodClusterVersion asks which cluster versions a node reads, and may make its store require one (S30).
 	MethodClusterVersion Method = 43
 
-	// Founding and joining (SAFETY S28): callable without an identity, by CallAddr.
+	// Bootstrap and joining (SAFETY S28): callable without an identity, by CallAddr.
 
 	MethodInitPropose Method = 50
 	MethodInitCommit  Method = 51

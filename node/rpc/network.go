@@ -31,7 +31,7 @@ type Network interface {
 	// HandleInline registers a handler that runs on the goroutine which reads the
 	// stream. It must not block, and it (or somebody later) calls reply once.
 	HandleInline(method Method, h InlineHandler)
-	// CallAddr calls a method that needs no identity (founding, joining, ping) at an
+	// CallAddr calls a method that needs no identity (bootstrap, joining, ping) at an
 	// address, which may be a node whose ID is unknown.
 	CallAddr(ctx context.Context, addr string, method Method, payload []byte) ([]byte, error)
 	// Close ends all connections; calls in flight fail with ErrClosed.

@@ -237,7 +237,7 @@ func (t *TCP) Addr() net.Addr { return t.ln.Addr() }
 // Self implements Network.
 func (t *TCP) Self() keys.NodeID { return t.id.Load().Node }
 
-// SetIdentity gives the node its identity once it is founded or admitted. The boot
+// SetIdentity gives the node its identity once it is bootstrapped or admitted. The boot
 // counter must be synced already (SAFETY S18).
 func (t *TCP) SetIdentity(id Identity) { t.id.Store(&id) }
 

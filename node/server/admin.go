@@ -71,15 +71,15 @@ func (a admin) HoldVersion(ctx context.Context, hold bool) error {
 	return nil
 }
 
-// foundRetry is the pause between tries of Found.
-const foundRetry = 200 * time.Millisecond
+// bootstrapRetry is the pause between tries of Bootstrap.
+const bootstrapRetry = 200 * time.Millisecond
 
-// Found founds a cluster on the nodes at addrs, once (SAFETY S28). It tries until the
+// Bootstrap creates a cluster on the nodes at addrs, once (SAFETY S28). It tries until the
 // context is done, since nodes may still be starting; a refusal ends it at once. password becomes
 // that of role postgres (empty: it has none, and nobody can log in where certificates are used); a
 // cluster that stands already keeps its own; later are nodes that may have joined it. waiting is told
-// why a try failed, once for each new reason. Found returns once the founding members accept logins.
-func Found(ctx context.Context, clusterID string, addrs, later []string, certs, password string, waiting func(error)) (*cluster.Standing, error) {
+// why a try failed, once for each new reason. It returns once the initial members accept logins.
+func Bootstrap(ctx context.Context, clusterID string, addrs, later []string, certs, password string, waiting func(error)) (*cluster.Standing, error) {
 	var verifier string
 	if password != "" {
 		var err error
@@ -108,7 +108,7 @@ func Found(ctx context.Context, clusterID string, addrs, later []string, certs, 
 		select {
 		case <-ctx.Done():
 			return nil, err
-		case <-time.After(foundRetry):
+		case <-time.After(bootstrapRetry):
 		}
 	}
 }
@@ -116,7 +116,7 @@ func Found(ctx context.Context, clusterID string, addrs, later []string, certs, 
 // pendingWait bounds how long a node may take to say whether it has served.
 const pendingWait = 5 * time.Second
 
-// pendingMember names a founding member that has not served SQL yet: until the catalog is made, not even
+// pendingMember names an initial member that has not served SQL yet: until the catalog is made, not even
 // the first password works. Those that do not answer are passed over, since a cluster stands without them.
 func pendingMember(ctx context.Context, net cluster.AddrCaller, stands *cluster.Standing) error {
 	for _, n := range stands.Nodes {
@@ -128,9 +128,9 @@ func pendingMember(ctx context.Context, net cluster.AddrCaller, stands *cluster.
 		cancel()
 		switch {
 		case err == nil && len(why) > 0:
-			return fmt.Errorf("the cluster is founded, but node %d at %s does not serve yet: %s", n.ID, n.Addr, why)
+			return fmt.Errorf("the cluster is bootstrapped, but node %d at %s does not serve yet: %s", n.ID, n.Addr, why)
 		case err != nil && ctx.Err() != nil:
-			return fmt.Errorf("the cluster is founded, but node %d at %s has not said whether it serves: %w", n.ID, n.Addr, err)
+			return fmt.Errorf("the cluster is bootstrapped, but node %d at %s has not said whether it serves: %w", n.ID, n.Addr, err)
 		}
 	}
 	return nil

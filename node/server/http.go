@@ -37,7 +37,7 @@ type Overview struct {
 	Ready     bool       `json:"ready"`
 	Reason    string     `json:"reason,omitempty"`
 	Problem   string     `json:"problem,omitempty"`  // what is wrong though it serves
-	Newborn   bool       `json:"newborn"`            // no identity yet: waits to be founded or admitted
+	Newborn   bool       `json:"newborn"`            // no identity yet: waits to be bootstrapped or admitted
 	Revision  string     `json:"revision,omitempty"` // --revision
 	Nodes     []NodeRow  `json:"nodes"`
 	Ranges    []RangeRow `json:"ranges"`

@@ -56,8 +56,8 @@ func startSecureNode(t *testing.T) (sql, web string) {
 	return sql, web
 }
 
-// TestPasswordWorksOnceFounded: scripts log in as soon as atoll init has returned, and try only once.
-func TestPasswordWorksOnceFounded(t *testing.T) {
+// TestPasswordWorksOnceBootstrapped: scripts log in as soon as atoll init has returned, and try only once.
+func TestPasswordWorksOnceBootstrapped(t *testing.T) {
 	certs := t.TempDir()
 	ca := newCert(t, "ca", nil)
 	newCert(t, NodeName, ca).write(t, certs, time.Now(), ca)
@@ -70,7 +70,7 @@ func TestPasswordWorksOnceFounded(t *testing.T) {
 		t.Cleanup(func() { require.NoError(t, <-done) })
 	}
 	for range 2 { // to repeat it is harmless
-		_, err := Found(sqlContext(t), "7d2e7b60-3c57-4d0c-a3b8-1f1c2d3e4f50", peers, nil, certs, "secret", func(error) {})
+		_, err := Bootstrap(sqlContext(t), "7d2e7b60-3c57-4d0c-a3b8-1f1c2d3e4f50", peers, nil, certs, "secret", func(error) {})
 		require.NoError(t, err)
 		for _, addr := range sqls {
 			mustExec(t, connect(t, "postgres://postgres:secret@"+addr+"/postgres?sslmode=require"), "select 1")

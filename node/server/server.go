@@ -48,7 +48,7 @@ type Server struct {
 	sql   atomic.Pointer[sqlLayer]
 	ready atomic.Bool
 	state atomic.Pointer[string] // why the node is not ready
-	// newborn is true while the store has no identity: it waits to be founded or admitted.
+	// newborn is true while the store has no identity: it waits to be bootstrapped or admitted.
 	newborn atomic.Bool
 	// pending is true from a start without identity until the node is ready for the first time.
 	pending atomic.Bool

@@ -69,7 +69,7 @@ type node struct {
 	s       *sim
 	place   int          // from 1
 	id      atomic.Int32 // see num
-	spare   bool         // not a founder: it joins later
+	spare   bool         // not an initial node: it joins later
 	retired atomic.Bool  // decommissioned, and gone
 	// rolledBack: its disk went back in time, and was not replaced yet.
 	rolledBack atomic.Bool
@@ -129,8 +129,8 @@ func (s *sim) skew() time.Duration {
 	return time.Duration(s.rng.Int64N(int64(2*s.shape.maxSkew))) - s.shape.maxSkew
 }
 
-// found starts all nodes and founds the cluster.
-func (s *sim) found() error {
+// bootstrap starts all nodes and bootstraps the cluster.
+func (s *sim) bootstrap() error {
 	var addrs []string
 	for _, n := range s.nodes[:len(s.shape.zones)] {
 		addrs = append(addrs, n.addr)
@@ -146,7 +146,7 @@ func (s *sim) found() error {
 			break
 		}
 		if ctx.Err() != nil {
-			return fmt.Errorf("sim: founding: %w", err)
+			return fmt.Errorf("sim: bootstrap: %w", err)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}

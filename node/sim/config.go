@@ -80,7 +80,7 @@ func (f Focus) placed() bool { return f == FocusPolicies || f == FocusWitness }
 
 // shape is what a seed decides about a cluster before it starts.
 type shape struct {
-	zones     []string // one per founding node
+	zones     []string // one per initial node
 	spares    []string // one per node that joins later
 	compare   time.Duration
 	voters    int

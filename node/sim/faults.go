@@ -347,7 +347,7 @@ func (s *sim) standstill(a *node) plan {
 			s.stopping.Go(func() { // a time daemon notices in the end
 				time.Sleep(later)
 				a.machine.step(off)
-				// Until the others have measured it anew, another wrong clock would be a majority.
+				// Until the others have measured it again, another wrong clock would be a majority.
 				time.Sleep(4 * time.Second)
 				s.unnoticed.Store(false)
 			})

@@ -10,7 +10,7 @@ import (
 	"github.com/atolldb/atoll/node/txn"
 )
 
-// mutexKey is locked by whoever appends to a guarded list, which lies in another range.
+// mutexKey is locked by each transaction that appends to a guarded list, which lies in another range.
 func mutexKey() keys.Key { return tableKey('o', 0, 0) }
 
 // guarded appends to a list at READ COMMITTED, without any condition: nothing but the lock on

@@ -51,7 +51,7 @@ func Run(opts Options) *Report {
 
 func (s *sim) run() {
 	defer s.close()
-	if err := s.found(); err != nil {
+	if err := s.bootstrap(); err != nil {
 		s.fault("%w", err)
 		return
 	}

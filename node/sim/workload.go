@@ -459,7 +459,7 @@ func (c *client) transfer(p *process) {
 	c.s.hist.count(o)
 }
 
-// pastRead is what all accounts were found to be at a timestamp: whoever reads there again, at
+// pastRead is what all accounts were found to be at a timestamp: a later read there, at
 // whichever replica, must find the same (S24).
 type pastRead struct {
 	ts     hlc.Timestamp

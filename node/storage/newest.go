@@ -44,7 +44,7 @@ func openNewestWAL(fs FS, dir string) (*newestWAL, error) {
 		return nil, fmt.Errorf("storage: reading %s: %w", n.record, err)
 	}
 	if n.num, err = strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64); err != nil {
-		return n, nil // it says nothing, so it accuses nobody; the next file is recorded anew
+		return n, nil // it says nothing, so it accuses nobody; the next file is recorded again
 	}
 	names, err := fs.List(dir)
 	if err != nil {

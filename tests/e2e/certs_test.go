@@ -63,7 +63,7 @@ func (a *authority) folder(t *testing.T, cn string) string {
 	return dir
 }
 
-// TestCertificatesAndPasswords founds a cluster as a deployment does: without a node's certificate
+// TestCertificatesAndPasswords bootstraps a cluster as a deployment does: without a node's certificate
 // nobody joins, without the password nobody logs in, and without TLS nobody is asked for it.
 func TestCertificatesAndPasswords(t *testing.T) {
 	bin, ca := Binary(t), newAuthority(t, "a test's CA")
@@ -91,9 +91,9 @@ func TestCertificatesAndPasswords(t *testing.T) {
 	require.Equal(t, 2, code, out)
 	require.Contains(t, out, "want one line of 1 to 1024 bytes")
 	code, out = initWith("stolen", newAuthority(t, "another CA").folder(t, "node"), 2*time.Second)
-	require.Equal(t, 1, code, "founded with a certificate of another CA: %s", out)
+	require.Equal(t, 1, code, "bootstrapped with a certificate of another CA: %s", out)
 	code, out = initWith("stolen", ca.folder(t, "loadbalancer"), 2*time.Second)
-	require.Equal(t, 1, code, "founded with a certificate that is no node's: %s", out)
+	require.Equal(t, 1, code, "bootstrapped with a certificate that is no node's: %s", out)
 	for _, password := range []string{"Grünkohl & 3 'Pinkel", "a later one"} {
 		code, out = initWith(password, certs, startTimeout)
 		require.Equal(t, 0, code, out) // the second one changes nothing

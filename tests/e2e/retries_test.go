@@ -155,7 +155,7 @@ func writesEvery(t *testing.T, c *Cluster, node int, pause time.Duration, sql st
 	}
 }
 
-// uncertainty: blocks that read twice beside writes never fail, whoever leads what they read.
+// uncertainty: blocks that read twice beside writes never fail, whichever node leads what they read.
 func uncertainty(t *testing.T, c *Cluster) {
 	c.Exec(t, 0, "CREATE TABLE one (id int PRIMARY KEY, v int)", "INSERT INTO one SELECT g, 0 FROM generate_series(1, 20) g",
 		"CREATE TABLE two (id int PRIMARY KEY, v int)", "INSERT INTO two SELECT g, 0 FROM generate_series(1, 20) g",

@@ -71,7 +71,7 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// startNode starts one node that waits to be founded or admitted.
+// startNode starts one node that waits to be bootstrapped or admitted.
 func startNode(t *testing.T, store string, port int, join string) *process {
 	t.Helper()
 	return spawn(t, Binary(t), "start", "--store", store, "--locality", "region=r,zone=a", "--listen", loopback(port), "--sql-listen", loopback(port+1),
@@ -113,7 +113,7 @@ func TestStoreInUse(t *testing.T) {
 	port := freePorts(t, 6)
 	first := startNode(t, store, port, loopback(port))
 	eventually(t, 30*time.Second, "the first node has opened the store and waits", func() string {
-		if out := first.out.String(); !strings.Contains(out, "waiting to be founded") {
+		if out := first.out.String(); !strings.Contains(out, "waiting to be bootstrapped") {
 			return "it prints: " + out
 		}
 		return ""

@@ -56,7 +56,7 @@ func Dial(ctx context.Context, name, dsn string) (*Server, error) {
 	return s, s.Reset(ctx)
 }
 
-// Reset opens the connection anew.
+// Reset opens the connection again.
 func (s *Server) Reset(ctx context.Context) error {
 	s.Close()
 	cfg, err := pgconn.ParseConfig(s.dsn)

@@ -449,7 +449,7 @@ func (p *provider) Delete(ctx context.Context, req *pulumirpc.DeleteRequest) (*e
 	opts := metav1.DeleteOptions{PropagationPolicy: &foreground}
 	if uid := text(o, "metadata", "uid"); uid != "" {
 		u := types.UID(uid)
-		opts.Preconditions = &metav1.Preconditions{UID: &u} // one made anew by somebody else is not ours
+		opts.Preconditions = &metav1.Preconditions{UID: &u} // one created again by somebody else is not ours
 	}
 	err = api.Delete(ctx, name, opts)
 	if apierrors.IsNotFound(err) || apierrors.IsConflict(err) {

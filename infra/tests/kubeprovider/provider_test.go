@@ -309,7 +309,7 @@ func TestJobIsAwaited(t *testing.T) {
 	require.Equal(t, 3, a.reads[jobPath])
 }
 
-// TestFailedJob says what the command said last, and is made anew by the next update if it asks
+// TestFailedJob says what the command said last, and is created again by the next update if it asks
 // for that.
 func TestFailedJob(t *testing.T) {
 	p, a := start(t)

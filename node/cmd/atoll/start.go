@@ -23,8 +23,8 @@ func startCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "start",
 		Short: "Run a node",
-		Long: `Run a node. An empty store waits until "atoll init" founds a cluster with it, or until a node
-named in --join admits it to an existing one; it never founds a cluster by itself.`,
+		Long: `Run a node. An empty store waits until "atoll init" bootstraps a cluster with it, or until a node
+named in --join admits it to an existing one; it never bootstraps a cluster by itself.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			log, err := newLogger(logLevel)
@@ -103,7 +103,7 @@ func initCommand() *cobra.Command {
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "init",
-		Short: "Found a cluster with the named, empty nodes; repeating it is harmless",
+		Short: "Bootstrap a cluster with the named, empty nodes; repeating it is harmless",
 		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var faults []error
@@ -127,7 +127,7 @@ func initCommand() *cobra.Command {
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			stands, err := server.Found(ctx, id, strings.Split(nodes, ","), fields(later), certs, password, func(err error) {
+			stands, err := server.Bootstrap(ctx, id, strings.Split(nodes, ","), fields(later), certs, password, func(err error) {
 				fmt.Fprintf(cmd.ErrOrStderr(), "waiting, %v at most: %v\n", timeout, err)
 			})
 			if err != nil {

@@ -23,7 +23,7 @@ import (
 )
 
 // These commands are the steps of a rollout: a program that changes nodes runs them in between.
-// They ask the nodes' HTTP ports. What runs them says whether a cluster was founded: by silence
+// They ask the nodes' HTTP ports. What runs them says whether a cluster was bootstrapped: by silence
 // alone, a first installation that got stuck looks like a cluster that is down.
 
 // Bounds of a look at the nodes.
@@ -87,9 +87,9 @@ func noClusterYet(all []sight) bool {
 	return !slices.ContainsFunc(all, func(s sight) bool { return s.overview != nil && s.overview.Ready })
 }
 
-// foundedFlag adds --founded. Any value but true means that it is not known: on Kubernetes an
+// bootstrappedFlag adds --founded. Any value but true means that it is not known: on Kubernetes an
 // optional variable that does not exist arrives as its own name.
-func foundedFlag(cmd *cobra.Command, v *string) {
+func bootstrappedFlag(cmd *cobra.Command, v *string) {
 	cmd.Flags().StringVar(v, "founded", "", "true: the cluster was put together before, so all its nodes have to be there")
 	cmd.Flags().Lookup("founded").NoOptDefVal = "true"
 }
@@ -208,7 +208,7 @@ func whole(r server.RangeRow, byNode map[int32]*server.Overview, want int, appli
 type rollout struct {
 	all, updated []string
 	revision     string
-	founded      bool // a cluster that is not founded is no end
+	bootstrapped bool // a cluster that is not bootstrapped is no end
 }
 
 // judge returns nil when the wait is over, and what it found out.
@@ -227,7 +227,7 @@ func (w rollout) judge(now, before []sight) (string, error) {
 	if err := w.retired(now); err != nil {
 		return "", err
 	}
-	if !w.founded {
+	if !w.bootstrapped {
 		return "the nodes run; the cluster is being put together, there is nothing more to wait for", nil
 	}
 	if err := replication(now, before); err != nil {
@@ -282,7 +282,7 @@ func (w rollout) wait(ctx context.Context, progress io.Writer) error {
 
 func waitReplicatedCommand() *cobra.Command {
 	var all, updated, revision string
-	var founded string
+	var bootstrapped string
 	var timeout time.Duration
 	cmd := &cobra.Command{
 		Use:   "wait-replicated",
@@ -291,7 +291,7 @@ func waitReplicatedCommand() *cobra.Command {
 Without --founded (a first installation, or volumes that are opened again) it ends as soon as the nodes of --updated answer.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			w := rollout{all: fields(all), updated: fields(updated), revision: revision, founded: founded == "true"}
+			w := rollout{all: fields(all), updated: fields(updated), revision: revision, bootstrapped: bootstrapped == "true"}
 			if len(w.all) == 0 {
 				return usageError{errors.New("--http is empty: name the HTTP addresses of all nodes")}
 			}
@@ -309,7 +309,7 @@ Without --founded (a first installation, or volumes that are opened again) it en
 	f.StringVar(&all, "http", "", "HTTP addresses of all nodes, separated by commas")
 	f.StringVar(&updated, "updated", "", "those of them that must answer with --revision")
 	f.StringVar(&revision, "revision", "", "what they were started with")
-	foundedFlag(cmd, &founded)
+	bootstrappedFlag(cmd, &bootstrapped)
 	f.DurationVar(&timeout, "timeout", 15*time.Minute, "how long to wait")
 	return cmd
 }
@@ -378,7 +378,7 @@ func hasExpired(err error) bool {
 }
 
 func retireCommand(t *target) *cobra.Command {
-	var keep, all, founded string
+	var keep, all, bootstrapped string
 	var timeout time.Duration
 	var withClaims bool
 	cmd := &cobra.Command{
@@ -403,21 +403,21 @@ With --claims, in a pod of Kubernetes, it also deletes the volume claims of node
 			}
 			ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
 			defer cancel()
-			return retire(ctx, t, kept, fields(all), founded == "true", c, cmd.OutOrStdout())
+			return retire(ctx, t, kept, fields(all), bootstrapped == "true", c, cmd.OutOrStdout())
 		},
 	}
 	f := cmd.Flags()
 	f.StringVar(&keep, "keep", "", "addresses (--advertise) of the nodes that stay, separated by commas")
 	f.StringVar(&all, "http", "", "HTTP addresses of the nodes")
-	foundedFlag(cmd, &founded)
+	bootstrappedFlag(cmd, &bootstrapped)
 	f.BoolVar(&withClaims, "claims", false, "delete the volume claims of decommissioned nodes (in a pod whose service account may)")
 	f.DurationVar(&timeout, "timeout", time.Hour, "how long it may take")
 	return cmd
 }
 
-func retire(ctx context.Context, t *target, keep, all []string, founded bool, c *claims, progress io.Writer) error {
+func retire(ctx context.Context, t *target, keep, all []string, bootstrapped bool, c *claims, progress io.Writer) error {
 	for {
-		if !founded && noClusterYet(look(ctx, all)) {
+		if !bootstrapped && noClusterYet(look(ctx, all)) {
 			fmt.Fprintln(progress, "no cluster runs yet: there is nothing to retire")
 			return nil
 		}

@@ -39,7 +39,7 @@ func newborn(addr string) sight {
 func TestJudge(t *testing.T) {
 	silent := func(addr string) sight { return sight{addr: addr, err: context.DeadlineExceeded} }
 	absent := func(addr string) sight { return sight{addr: addr, absent: true, err: context.Canceled} }
-	w := rollout{all: []string{"a:1", "b:1", "c:1"}, updated: []string{"a:1"}, revision: "2", founded: true}
+	w := rollout{all: []string{"a:1", "b:1", "c:1"}, updated: []string{"a:1"}, revision: "2", bootstrapped: true}
 	for name, c := range map[string]struct {
 		change func(s []sight)
 		want   string // of the error; empty: over
@@ -106,7 +106,7 @@ func TestJudge(t *testing.T) {
 	require.ErrorAs(t, err, &refusal{})
 	// A first installation, one that got stuck, or volumes that are opened again zone by zone: the
 	// nodes of this zone are all that there can be.
-	w.founded = false
+	w.bootstrapped = false
 	for _, others := range [][]sight{{absent("b:1"), absent("c:1")}, {silent("b:1"), absent("c:1")}} {
 		_, err = w.judge(append([]sight{newborn("a:1")}, others...), nil)
 		require.NoError(t, err)
@@ -128,12 +128,12 @@ func TestWaitLooksUntilItIsWhole(t *testing.T) {
 	addr := strings.TrimPrefix(srv.URL, "http://")
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	require.NoError(t, rollout{all: []string{addr}, updated: []string{addr}, founded: true}.wait(ctx, io.Discard))
+	require.NoError(t, rollout{all: []string{addr}, updated: []string{addr}, bootstrapped: true}.wait(ctx, io.Discard))
 	require.GreaterOrEqual(t, asked.Load(), int32(2))
 	srv.Close()
 	short, stop := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer stop()
-	err := rollout{all: []string{addr}, updated: []string{addr}, founded: true}.wait(short, io.Discard)
+	err := rollout{all: []string{addr}, updated: []string{addr}, bootstrapped: true}.wait(short, io.Discard)
 	require.ErrorContains(t, err, "time is up: "+addr+" does not answer")
 }
 

@@ -29,7 +29,7 @@ func EnsureBootstrap(ctx context.Context, db DB) error {
 			}
 			return nil
 		}
-		// What the founding left for role postgres.
+		// What the bootstrap left for role postgres.
 		password, err := t.Get(ctx, keys.SuperuserVerifier(), true)
 		if err != nil {
 			return err

@@ -1,4 +1,4 @@
--- Window frames that move on take rows out again; what is left must be as if it had been added anew.
+-- Window frames that move on take rows out again; what is left must be as if it had been added to an empty frame.
 CREATE TABLE f (id int PRIMARY KEY, g int, i int, b bigint, n numeric, x numeric(10,2), d float8, t text, iv interval, ok boolean);
 INSERT INTO f SELECT k, k % 3, nullif(k * 7919 % 101, 50), (k * 7919 % 101 - 50) * 90000000000000000,
  nullif(((k * 31 % 17) || '.' || repeat((k % 5)::text, k % 4))::numeric, 0), k * 1.37, sqrt(k), chr(97 + k * 5 % 26), make_interval(0, k % 3, 0, k % 40, 0, 0, k * 1.5), k % 7 < 5

@@ -16,10 +16,10 @@ import (
 	"github.com/atolldb/atoll/tests/zonefailure/workload"
 )
 
-// ours reports whether the kit may change the stack's resources.
+// ours reports whether the suite may change the stack's resources.
 func (s *stack) ours() bool { return s.local || os.Getenv("CHANGE") != "" }
 
-// mend writes again what a fault has cost: a claim that was made anew lacks what up had written into
+// mend writes again what a fault has cost: a claim that was created again lacks what up had written into
 // the first one.
 func (s *stack) mend(args ...string) {
 	s.pulumi(false, append([]string{"up", "--refresh", "--yes", "--skip-preview"}, args...)...)

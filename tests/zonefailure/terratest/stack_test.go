@@ -28,7 +28,7 @@ type zone struct {
 	Nodes                           int
 }
 
-// outputs are what the kit reads of pulumi stack output.
+// outputs are what the suite reads of pulumi stack output.
 type outputs struct {
 	Name, Namespace, CA, Connection, OnDestroy, ClusterID string
 	ConnectionZones                                       map[string]string

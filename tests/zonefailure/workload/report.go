@@ -35,7 +35,7 @@ func (g *gap) take(now time.Time) time.Duration {
 	return d
 }
 
-// Gaps returns, by connection, the longest time in which no writer had an answer, and begins anew.
+// Gaps returns, by connection, the longest time in which no writer had an answer, and begins again.
 func (w *Workload) Gaps() map[string]time.Duration {
 	out := map[string]time.Duration{}
 	now := time.Now()

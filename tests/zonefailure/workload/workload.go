@@ -208,7 +208,7 @@ func connect(ctx context.Context, url string) (*pgx.Conn, error) {
 	return pgx.ConnectConfig(ctx, cfg)
 }
 
-// client is one connection that is made anew after an error.
+// client is one connection that is created again after an error.
 type client struct {
 	w    *Workload
 	name string

@@ -419,7 +419,7 @@ a SELECT t.v, s.name, t.id FROM t$ t LEFT JOIN s$ s ON s.k = t.k ORDER BY t.id F
 a COMMIT
 
 -- The column changes by which the row was joined.
--- differs at READ COMMITTED: the row is joined anew; PostgreSQL leaves it out
+-- differs at READ COMMITTED: the row is joined again; PostgreSQL leaves it out
 a CREATE TABLE t$ (id int PRIMARY KEY, k int, v int)
 a CREATE TABLE s$ (k int, name text)
 a INSERT INTO t$ SELECT i, i, i FROM generate_series(1, 3) i

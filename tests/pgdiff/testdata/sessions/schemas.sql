@@ -150,7 +150,7 @@ b EXECUTE p$
 b EXECUTE q$
 b SELECT * FROM o$.t
 
--- The schema is dropped and made anew.
+-- The schema is dropped and created again.
 a CREATE SCHEMA l$
 a CREATE TABLE l$.t (id int PRIMARY KEY)
 b PREPARE p$ AS INSERT INTO l$.t VALUES (1)

@@ -1,4 +1,4 @@
--- Two blocks fill a table anew: the second one removes the rows of the first.
+-- Two blocks refill a table: the second one removes the rows of the first.
 a CREATE TABLE t$ (v int)
 a BEGIN %
 a TRUNCATE t$

@@ -62,9 +62,9 @@ func (p *Plan) member(id keys.NodeID) (NodeInfo, bool) {
 	return p.Members[id-1], true
 }
 
-// Standing is a cluster that Init founded or found.
+// Standing is a cluster that Init bootstrapped or found.
 type Standing struct {
-	// Plan is what it was founded by; nil if none of its founding members was asked.
+	// Plan is what it was bootstrapped by; nil if none of its initial members was asked.
 	Plan *Plan
 	// Nodes are those asked that belong to it.
 	Nodes []NodeInfo
@@ -72,8 +72,8 @@ type Standing struct {
 	Empty []string
 }
 
-// Init founds a cluster on the nodes at addrs, or completes an Init that was interrupted. On a
-// founded cluster it does nothing, whatever became of its founding members since: later are nodes that
+// Init bootstraps a cluster on the nodes at addrs, or completes an Init that was interrupted. On a
+// bootstrapped cluster it does nothing, whatever became of its initial members since: later are nodes that
 // may have joined it, and one node that belongs to it is enough. verifier is
 // that of the first user's password, in PostgreSQL's form, or empty; of several tries, that of
 // the first counts. An error that is not ErrRefused may be gone at the next try.
@@ -97,7 +97,7 @@ func Init(ctx context.Context, net AddrCaller, clusterID string, addrs []string,
 		}
 		return stands, nil
 	}
-	// REQUIRES: S28. Who is silent may belong to a cluster: what is founded is founded with all of them.
+	// REQUIRES: S28. A silent node may belong to a cluster, so the bootstrap needs all of them.
 	if silent != nil {
 		return nil, silent
 	}
@@ -152,7 +152,7 @@ func askAll(ctx context.Context, net AddrCaller, addrs []string) (all []*status,
 
 // standing returns the cluster if any of the nodes belongs to it: all members accepted its plan
 // before the first of them did, so there is nothing left to propose (S28: were an empty node
-// founded on now, acknowledged data would be lost).
+// bootstrapped on now, acknowledged data would be lost).
 func standing(clusterID string, addrs []string, all []*status) (*Standing, error) {
 	out := &Standing{}
 	for i, s := range all {
@@ -235,24 +235,24 @@ func call(ctx context.Context, net AddrCaller, addr string, m rpc.Method, payloa
 	return net.CallAddr(ctx, addr, m, payload)
 }
 
-// Admission waits until a node without identity gets one: by founding or by joining.
+// Admission waits until a node without identity gets one: by bootstrap or by joining.
 type Admission struct {
 	Local *Local
 	Net   rpc.Network
 	// Self describes this node; ID and Version are filled in.
 	Self NodeInfo
-	// Join are addresses of nodes that may belong to a founded cluster.
+	// Join are addresses of nodes that may belong to a bootstrapped cluster.
 	Join   []string
 	Logger *slog.Logger
 
-	once    sync.Once
-	founded chan struct{}
+	once         sync.Once
+	bootstrapped chan struct{}
 }
 
 // Result of Admission.Wait.
 type Result struct {
 	Identity Identity
-	// Plan is set if the node is a founding member: unless it did so before, the store makes
+	// Plan is set if the node is an initial member: unless it did so before, the store makes
 	// the first ranges from it.
 	Plan *Plan
 	// Directory is what the cluster knows of its nodes, where the node joined.
@@ -262,7 +262,7 @@ type Result struct {
 // Serve registers the handlers that init calls, and the one for cluster versions. Call it on
 // every start, so that repeating init is answered.
 func (a *Admission) Serve() {
-	a.once.Do(func() { a.founded = make(chan struct{}, 1) })
+	a.once.Do(func() { a.bootstrapped = make(chan struct{}, 1) })
 	a.Net.Handle(rpc.MethodInitStatus, a.onStatus)
 	a.Net.Handle(rpc.MethodInitPropose, a.onPropose)
 	a.Net.Handle(rpc.MethodInitCommit, a.onCommit)
@@ -301,7 +301,7 @@ func (a *Admission) onCommit(_ context.Context, _ keys.NodeID, payload []byte) (
 		return nil, err
 	}
 	select {
-	case a.founded <- struct{}{}:
+	case a.bootstrapped <- struct{}{}:
 	default:
 	}
 	return nil, nil
@@ -328,7 +328,7 @@ func (a *Admission) Wait(ctx context.Context) (Result, error) {
 		} else if errors.Is(err, clusterversion.ErrOutside) {
 			return Result{}, err
 		} else if n%20 == 0 && a.Logger != nil {
-			a.Logger.Info("waiting to be founded by init or admitted by a node of the cluster", "join", a.Join, "err", err)
+			a.Logger.Info("waiting to be bootstrapped by init or admitted by a node of the cluster", "join", a.Join, "err", err)
 		}
 		if _, ok, err := a.Local.Identity(); err != nil {
 			return Result{}, err
@@ -340,7 +340,7 @@ func (a *Admission) Wait(ctx context.Context) (Result, error) {
 		case <-ctx.Done():
 			timer.Stop()
 			return Result{}, ctx.Err()
-		case <-a.founded:
+		case <-a.bootstrapped:
 		case <-timer.C:
 		}
 		timer.Stop()
