@@ -71,7 +71,7 @@ func NewCluster(ctx *pulumi.Context, name string, args *ClusterArgs, opts ...pul
 		return nil, err
 	}
 	b := &builder{ctx: ctx, name: name, n: names{args.Spec}, c: c, now: args.Now, passwordSet: args.PasswordSet, adopted: args.Adopted, base: slices.Clone(args.Needs)}
-	for _, step := range []func() error{b.namespace, b.identity, b.network, b.parts, b.zones, b.found, b.monitoring} {
+	for _, step := range []func() error{b.namespace, b.identity, b.network, b.parts, b.zones, b.bootstrap, b.monitoring} {
 		if err := step(); err != nil {
 			return nil, err
 		}
