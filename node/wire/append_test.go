@@ -9,8 +9,6 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-var errDamaged = errors.New("damaged")
-
 func read(b []byte) (out []string, err error) {
 	err = Fields(b, errDamaged, func(n Number, v uint64, data []byte) error {
 		out = append(out, fmt.Sprintf("%d:%d:%s", n, v, data))
@@ -40,17 +38,6 @@ func TestFields(t *testing.T) {
 	require.ErrorContains(t, err, "field 1")
 	own := errors.New("the reader's own")
 	require.ErrorIs(t, Fields(b, errDamaged, func(Number, uint64, []byte) error { return own }), own)
-}
-
-func TestBody(t *testing.T) {
-	b, err := Body([]byte{3, 1, 2}, 3, errDamaged)
-	require.NoError(t, err)
-	require.Equal(t, []byte{1, 2}, b)
-	for _, bad := range [][]byte{nil, {4, 1}} {
-		_, err := Body(bad, 3, errDamaged)
-		require.ErrorIs(t, err, errDamaged)
-		require.ErrorContains(t, err, "version 3")
-	}
 }
 
 func FuzzFields(f *testing.F) {

@@ -1,6 +1,3 @@
-// Package wire writes and reads what travels between nodes and lies on disks: numbered fields in protobuf
-// wire format, without a schema. A field that is zero or empty is left out; one that a reader does not
-// know is skipped, so that a later version may add some.
 package wire
 
 import (
@@ -8,9 +5,6 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 )
-
-// Number numbers a field; from 1.
-type Number = protowire.Number
 
 // AppendUint appends a number, unless it is 0.
 func AppendUint(b []byte, n Number, v uint64) []byte {
@@ -66,12 +60,4 @@ func Fields(b []byte, corrupt error, f func(n Number, v uint64, data []byte) err
 		}
 	}
 	return nil
-}
-
-// Body returns what follows the version byte of a record.
-func Body(b []byte, version byte, corrupt error) ([]byte, error) {
-	if len(b) == 0 || b[0] != version {
-		return nil, fmt.Errorf("%w: %x... has not version %d; a newer binary wrote it, or it is damaged", corrupt, b[:min(len(b), 4)], version)
-	}
-	return b[1:], nil
 }
