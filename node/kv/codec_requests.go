@@ -2,656 +2,249 @@ package kv
 
 import (
 	"fmt"
-	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
-	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/wire"
 )
-
-func durationOf(d *decoder) time.Duration { return time.Duration(d.int()) }
 
 // methods holds every request and its response under the field number that names them on
 // the wire. Numbers are never reused.
 var methods = [...]struct {
-	request  func() Request
-	response func() Response
+	request  variant[Request]
+	response variant[Response]
 }{
-	1:  {func() Request { return new(GetRequest) }, func() Response { return new(GetResponse) }},
-	2:  {func() Request { return new(ScanRequest) }, func() Response { return new(ScanResponse) }},
-	3:  {func() Request { return new(RefreshRequest) }, func() Response { return new(RefreshResponse) }},
-	4:  {func() Request { return new(PutRequest) }, func() Response { return new(PutResponse) }},
-	5:  {func() Request { return new(DeleteRangeRequest) }, func() Response { return new(DeleteRangeResponse) }},
-	6:  {func() Request { return new(ClearRangeRequest) }, func() Response { return new(ClearRangeResponse) }},
-	7:  {func() Request { return new(IncrementRequest) }, func() Response { return new(IncrementResponse) }},
-	8:  {func() Request { return new(EndTxnRequest) }, func() Response { return new(EndTxnResponse) }},
-	9:  {func() Request { return new(HeartbeatTxnRequest) }, func() Response { return new(HeartbeatTxnResponse) }},
-	10: {func() Request { return new(PushTxnRequest) }, func() Response { return new(PushTxnResponse) }},
-	11: {func() Request { return new(QueryTxnRequest) }, func() Response { return new(QueryTxnResponse) }},
-	12: {func() Request { return new(QueryIntentRequest) }, func() Response { return new(QueryIntentResponse) }},
-	13: {func() Request { return new(RecoverTxnRequest) }, func() Response { return new(RecoverTxnResponse) }},
-	14: {func() Request { return new(ResolveIntentRequest) }, func() Response { return new(ResolveIntentResponse) }},
-	15: {func() Request { return new(GCRequest) }, func() Response { return new(GCResponse) }},
-	16: {func() Request { return new(AdminSplitRequest) }, func() Response { return new(AdminSplitResponse) }},
-	17: {func() Request { return new(AdminTransferLeaseRequest) }, func() Response { return new(AdminTransferLeaseResponse) }},
-	18: {func() Request { return new(AdminChangeReplicasRequest) }, func() Response { return new(AdminChangeReplicasResponse) }},
-	19: {func() Request { return new(LeaseInfoRequest) }, func() Response { return new(LeaseInfoResponse) }},
-	20: {func() Request { return new(ChecksumRequest) }, func() Response { return new(ChecksumResponse) }},
-	21: {func() Request { return new(AdminMergeRequest) }, func() Response { return new(AdminMergeResponse) }},
-	22: {func() Request { return new(AbandonMergeRequest) }, func() Response { return new(AbandonMergeResponse) }},
-	23: {func() Request { return new(QueryLocksRequest) }, func() Response { return new(QueryLocksResponse) }},
+	1:  {variantOf[Request, GetRequest](), variantOf[Response, GetResponse]()},
+	2:  {variantOf[Request, ScanRequest](), variantOf[Response, ScanResponse]()},
+	3:  {variantOf[Request, RefreshRequest](), variantOf[Response, RefreshResponse]()},
+	4:  {variantOf[Request, PutRequest](), variantOf[Response, PutResponse]()},
+	5:  {variantOf[Request, DeleteRangeRequest](), variantOf[Response, DeleteRangeResponse]()},
+	6:  {variantOf[Request, ClearRangeRequest](), variantOf[Response, ClearRangeResponse]()},
+	7:  {variantOf[Request, IncrementRequest](), variantOf[Response, IncrementResponse]()},
+	8:  {variantOf[Request, EndTxnRequest](), variantOf[Response, EndTxnResponse]()},
+	9:  {variantOf[Request, HeartbeatTxnRequest](), variantOf[Response, HeartbeatTxnResponse]()},
+	10: {variantOf[Request, PushTxnRequest](), variantOf[Response, PushTxnResponse]()},
+	11: {variantOf[Request, QueryTxnRequest](), variantOf[Response, QueryTxnResponse]()},
+	12: {variantOf[Request, QueryIntentRequest](), variantOf[Response, QueryIntentResponse]()},
+	13: {variantOf[Request, RecoverTxnRequest](), variantOf[Response, RecoverTxnResponse]()},
+	14: {variantOf[Request, ResolveIntentRequest](), variantOf[Response, ResolveIntentResponse]()},
+	15: {variantOf[Request, GCRequest](), variantOf[Response, GCResponse]()},
+	16: {variantOf[Request, AdminSplitRequest](), variantOf[Response, AdminSplitResponse]()},
+	17: {variantOf[Request, AdminTransferLeaseRequest](), variantOf[Response, AdminTransferLeaseResponse]()},
+	18: {variantOf[Request, AdminChangeReplicasRequest](), variantOf[Response, AdminChangeReplicasResponse]()},
+	19: {variantOf[Request, LeaseInfoRequest](), variantOf[Response, LeaseInfoResponse]()},
+	20: {variantOf[Request, ChecksumRequest](), variantOf[Response, ChecksumResponse]()},
+	21: {variantOf[Request, AdminMergeRequest](), variantOf[Response, AdminMergeResponse]()},
+	22: {variantOf[Request, AbandonMergeRequest](), variantOf[Response, AbandonMergeResponse]()},
+	23: {variantOf[Request, QueryLocksRequest](), variantOf[Response, QueryLocksResponse]()},
 }
 
-func requestNumber(req Request) protowire.Number {
-	switch req.(type) {
-	case *GetRequest:
-		return 1
-	case *ScanRequest:
-		return 2
-	case *RefreshRequest:
-		return 3
-	case *PutRequest:
-		return 4
-	case *DeleteRangeRequest:
-		return 5
-	case *ClearRangeRequest:
-		return 6
-	case *IncrementRequest:
-		return 7
-	case *EndTxnRequest:
-		return 8
-	case *HeartbeatTxnRequest:
-		return 9
-	case *PushTxnRequest:
-		return 10
-	case *QueryTxnRequest:
-		return 11
-	case *QueryIntentRequest:
-		return 12
-	case *RecoverTxnRequest:
-		return 13
-	case *ResolveIntentRequest:
-		return 14
-	case *GCRequest:
-		return 15
-	case *AdminSplitRequest:
-		return 16
-	case *AdminTransferLeaseRequest:
-		return 17
-	case *AdminChangeReplicasRequest:
-		return 18
-	case *LeaseInfoRequest:
-		return 19
-	case *ChecksumRequest:
-		return 20
-	case *AdminMergeRequest:
-		return 21
-	case *AbandonMergeRequest:
-		return 22
-	case *QueryLocksRequest:
-		return 23
+func requestNumber(req Request) wire.Number {
+	for n := 1; n < len(methods); n++ {
+		if methods[n].request.is(req) {
+			return wire.Number(n)
+		}
 	}
 	panic(fmt.Sprintf("kv: %T has no wire number", req))
 }
 
-func responseNumber(resp Response) protowire.Number {
-	switch resp.(type) {
-	case *GetResponse:
-		return 1
-	case *ScanResponse:
-		return 2
-	case *RefreshResponse:
-		return 3
-	case *PutResponse:
-		return 4
-	case *DeleteRangeResponse:
-		return 5
-	case *ClearRangeResponse:
-		return 6
-	case *IncrementResponse:
-		return 7
-	case *EndTxnResponse:
-		return 8
-	case *HeartbeatTxnResponse:
-		return 9
-	case *PushTxnResponse:
-		return 10
-	case *QueryTxnResponse:
-		return 11
-	case *QueryIntentResponse:
-		return 12
-	case *RecoverTxnResponse:
-		return 13
-	case *ResolveIntentResponse:
-		return 14
-	case *GCResponse:
-		return 15
-	case *AdminSplitResponse:
-		return 16
-	case *AdminTransferLeaseResponse:
-		return 17
-	case *AdminChangeReplicasResponse:
-		return 18
-	case *LeaseInfoResponse:
-		return 19
-	case *ChecksumResponse:
-		return 20
-	case *AdminMergeResponse:
-		return 21
-	case *AbandonMergeResponse:
-		return 22
-	case *QueryLocksResponse:
-		return 23
+func responseNumber(resp Response) wire.Number {
+	for n := 1; n < len(methods); n++ {
+		if methods[n].response.is(resp) {
+			return wire.Number(n)
+		}
 	}
 	panic(fmt.Sprintf("kv: %T has no wire number", resp))
 }
 
-// requestUnion is one request under its number.
-type requestUnion struct{ req Request }
-
-func (u *requestUnion) encode(e *encoder) { e.msg(requestNumber(u.req), u.req.(message)) }
-
-func (u *requestUnion) decode(d *decoder) {
-	for d.next() {
-		if d.num <= 0 || int(d.num) >= len(methods) {
-			d.fail("unknown request %d; is the sender newer than this node?", d.num)
-			return
-		}
-		u.req = methods[d.num].request()
-		d.msg(u.req.(message))
-	}
-	if u.req == nil {
-		d.fail("empty request")
+// requestFields declares one request under its number.
+func requestFields(req *Request, c *wire.Codec) {
+	if !c.Decoding() {
+		wire.Message(c, requestNumber(*req), (*req).(message).fields)
+	} else if n, ok := chosenMethod(c, "request"); ok {
+		*req = methods[n].request.new()
+		wire.Message(c, n, (*req).(message).fields)
 	}
 }
 
-// responseUnion is one response under its number.
-type responseUnion struct{ resp Response }
-
-func (u *responseUnion) encode(e *encoder) { e.msg(responseNumber(u.resp), u.resp.(message)) }
-
-func (u *responseUnion) decode(d *decoder) {
-	for d.next() {
-		if d.num <= 0 || int(d.num) >= len(methods) {
-			d.fail("unknown response %d; is the sender newer than this node?", d.num)
-			return
-		}
-		u.resp = methods[d.num].response()
-		d.msg(u.resp.(message))
-	}
-	if u.resp == nil {
-		d.fail("empty response")
+// responseFields declares one response under its number.
+func responseFields(resp *Response, c *wire.Codec) {
+	if !c.Decoding() {
+		wire.Message(c, responseNumber(*resp), (*resp).(message).fields)
+	} else if n, ok := chosenMethod(c, "response"); ok {
+		*resp = methods[n].response.new()
+		wire.Message(c, n, (*resp).(message).fields)
 	}
 }
 
-// skip consumes the fields of a message that has none in this version.
-func (d *decoder) skip() {
-	for d.next() {
+// chosenMethod returns the number of the request or response that c reads.
+func chosenMethod(c *wire.Codec, what string) (wire.Number, bool) {
+	n := c.Choice()
+	switch {
+	case n == 0:
+		c.Failf("empty %s", what)
+	case int(n) >= len(methods):
+		c.Failf("unknown %s %d; is the sender newer than this node?", what, n)
+	default:
+		return n, true
 	}
+	return 0, false
 }
 
-// strength is a lock strength in three fields: what LockStrength.Wire returns, and whether it is LockRemoval.
-type strength struct {
-	n       uint8
-	weaker  bool
-	removal bool
-}
-
-func (s strength) get() LockStrength {
-	if lock := StrengthOf(s.n, s.weaker); lock != LockExclusive || !s.removal {
-		return lock
-	}
-	return LockRemoval
-}
-
-func (e *encoder) strength(num, weaker, removal protowire.Number, s LockStrength) {
-	n, w := s.Wire()
-	e.uint(num, uint64(n))
-	e.bool(weaker, w)
-	e.bool(removal, s == LockRemoval)
-}
-
-func (m *GetRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.strength(2, 3, 5, m.Lock)
-	e.bool(4, m.IfExists)
-	e.bool(6, m.TellLeaving)
-}
-
-func (m *GetRequest) decode(d *decoder) {
-	var lock strength
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			lock.n = d.enum(2)
-		case 3:
-			lock.weaker = d.bool()
-		case 4:
-			m.IfExists = d.bool()
-		case 5:
-			lock.removal = d.bool()
-		case 6:
-			m.TellLeaving = d.bool()
-		}
-	}
-	m.Lock = lock.get()
-}
-
-func (m *GetResponse) encode(e *encoder) {
-	e.bytes(1, m.Value)
-	e.bool(2, m.Exists)
-	e.ts(3, m.Version)
-	e.bool(4, m.Skipped)
-	e.int(5, int64(m.Seq))
-	e.bool(6, m.Leaving)
-}
-
-func (m *GetResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Value = d.bytes()
-		case 2:
-			m.Exists = d.bool()
-		case 3:
-			m.Version = d.ts()
-		case 4:
-			m.Skipped = d.bool()
-		case 5:
-			m.Seq = d.int32()
-		case 6:
-			m.Leaving = d.bool()
+// lockStrength declares a strength in three fields: the two results of LockStrength.Wire, and whether it is LockRemoval.
+func lockStrength(c *wire.Codec, baseField, weakerField, removalField wire.Number, s *LockStrength) {
+	base, weaker := s.Wire()
+	removal := *s == LockRemoval
+	wire.Enum(c, baseField, &base, 2)
+	wire.Bool(c, weakerField, &weaker)
+	wire.Bool(c, removalField, &removal)
+	if c.Decoding() {
+		if *s = StrengthOf(base, weaker); *s == LockExclusive && removal {
+			*s = LockRemoval
 		}
 	}
 }
 
-func (m *ScanRequest) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.bool(2, m.Reverse)
-	e.strength(3, 6, 7, m.Lock)
-	e.int(4, m.MaxKeys)
-	e.bytes(5, m.Pushdown)
+func (m *GetRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	lockStrength(c, 2, 3, 5, &m.Lock)
+	wire.Bool(c, 4, &m.IfExists)
+	wire.Bool(c, 6, &m.TellLeaving)
 }
 
-func (m *ScanRequest) decode(d *decoder) {
-	var lock strength
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			m.Reverse = d.bool()
-		case 3:
-			lock.n = d.enum(2)
-		case 4:
-			m.MaxKeys = d.int()
-		case 5:
-			m.Pushdown = d.bytes()
-		case 6:
-			lock.weaker = d.bool()
-		case 7:
-			lock.removal = d.bool()
-		}
-	}
-	m.Lock = lock.get()
+func (m *GetResponse) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Value)
+	wire.Bool(c, 2, &m.Exists)
+	timestamp(c, 3, &m.Version)
+	wire.Bool(c, 4, &m.Skipped)
+	wire.Int(c, 5, &m.Seq)
+	wire.Bool(c, 6, &m.Leaving)
 }
 
-func (m *ScanResponse) encode(e *encoder) {
-	for i := range m.Rows {
-		e.msg(1, &m.Rows[i])
-	}
-	e.spanPtr(2, m.ResumeSpan)
-	e.int(3, m.NumBytes)
+func (m *ScanRequest) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	wire.Bool(c, 2, &m.Reverse)
+	lockStrength(c, 3, 6, 7, &m.Lock)
+	wire.Int(c, 4, &m.MaxKeys)
+	wire.Bytes(c, 5, &m.Pushdown)
 }
 
-func (m *ScanResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			elem(d, &m.Rows)
-		case 2:
-			m.ResumeSpan = d.spanPtr()
-		case 3:
-			m.NumBytes = d.int()
-		}
-	}
+func (m *ScanResponse) fields(c *wire.Codec) {
+	wire.List(c, 1, &m.Rows, MaxListElements, (*KeyValue).fields)
+	wire.Optional(c, 2, &m.ResumeSpan, spanFields)
+	wire.Int(c, 3, &m.NumBytes)
 }
 
-func (m *RefreshRequest) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.ts(2, m.From)
-	e.int(3, m.ListBytes)
+func (m *RefreshRequest) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	timestamp(c, 2, &m.From)
+	wire.Int(c, 3, &m.ListBytes)
 }
 
-func (m *RefreshRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			m.From = d.ts()
-		case 3:
-			m.ListBytes = d.int()
-		}
-	}
+func (m *RefreshResponse) fields(c *wire.Codec) {
+	wire.List(c, 1, &m.Changed, MaxListElements, (*KeyValue).fields)
 }
 
-func (m *RefreshResponse) encode(e *encoder) {
-	for i := range m.Changed {
-		e.msg(1, &m.Changed[i])
-	}
+func (m *PutRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Bytes(c, 2, &m.Value)
+	wire.Bool(c, 3, &m.Delete)
+	wire.Int(c, 4, &m.Seq)
+	wire.NonEmpty(c, 5, m.Cond.fields)
+	wire.Int(c, 6, &m.OldestRead)
 }
 
-func (m *RefreshResponse) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			elem(d, &m.Changed)
-		}
-	}
+func (*PutResponse) fields(*wire.Codec) {}
+
+func (m *DeleteRangeRequest) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	wire.Int(c, 2, &m.Seq)
 }
 
-func (m *PutRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.bytes(2, m.Value)
-	e.bool(3, m.Delete)
-	e.int(4, int64(m.Seq))
-	if m.Cond != (Condition{}) {
-		e.msg(5, &m.Cond)
-	}
-	e.int(6, int64(m.OldestRead))
+func (m *DeleteRangeResponse) fields(c *wire.Codec) {
+	wire.Int(c, 1, &m.Deleted)
+	wire.Optional(c, 2, &m.ResumeSpan, spanFields)
 }
 
-func (m *PutRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.Value = d.bytes()
-		case 3:
-			m.Delete = d.bool()
-		case 4:
-			m.Seq = d.int32()
-		case 5:
-			d.msg(&m.Cond)
-		case 6:
-			m.OldestRead = d.int32()
-		}
-	}
+func (m *ClearRangeRequest) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	timestamp(c, 2, &m.Threshold)
 }
 
-func (*PutResponse) encode(*encoder)   {}
-func (*PutResponse) decode(d *decoder) { d.skip() }
+func (*ClearRangeResponse) fields(*wire.Codec) {}
 
-func (m *DeleteRangeRequest) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.int(2, int64(m.Seq))
+func (m *IncrementRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Sint(c, 2, &m.Delta)
 }
 
-func (m *DeleteRangeRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			m.Seq = d.int32()
-		}
-	}
+func (m *IncrementResponse) fields(c *wire.Codec) { wire.Sint(c, 1, &m.NewValue) }
+
+func (m *GCRequest) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	timestamp(c, 2, &m.Threshold)
+	wire.List(c, 3, &m.Keys, MaxListElements, (*GCKey).fields)
 }
 
-func (m *DeleteRangeResponse) encode(e *encoder) {
-	e.int(1, m.Deleted)
-	e.spanPtr(2, m.ResumeSpan)
+func (m *GCKey) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	timestamp(c, 2, &m.At)
 }
 
-func (m *DeleteRangeResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Deleted = d.int()
-		case 2:
-			m.ResumeSpan = d.spanPtr()
-		}
-	}
+func (*GCResponse) fields(*wire.Codec) {}
+
+func (m *AdminSplitRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.SplitKey)
+	wire.Bool(c, 2, &m.MayMerge)
 }
 
-func (m *ClearRangeRequest) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.ts(2, m.Threshold)
+func (m *AdminSplitResponse) fields(c *wire.Codec) {
+	wire.Message(c, 1, m.Left.fields)
+	wire.Message(c, 2, m.Right.fields)
 }
 
-func (m *ClearRangeRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			m.Threshold = d.ts()
-		}
-	}
+func (m *AdminTransferLeaseRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Int(c, 2, &m.Target)
 }
 
-func (*ClearRangeResponse) encode(*encoder)   {}
-func (*ClearRangeResponse) decode(d *decoder) { d.skip() }
+func (*AdminTransferLeaseResponse) fields(*wire.Codec) {}
 
-func (m *IncrementRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.sint(2, m.Delta)
+func (m *AdminChangeReplicasRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Int(c, 2, &m.Generation)
+	wire.Enum(c, 3, &m.Kind, AddWitness)
+	wire.Int(c, 4, &m.Node)
 }
 
-func (m *IncrementRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.Delta = d.sint()
-		}
-	}
+func (m *AdminChangeReplicasResponse) fields(c *wire.Codec) { wire.Message(c, 1, m.Desc.fields) }
+
+func (m *LeaseInfoRequest) fields(c *wire.Codec) { wire.Bytes(c, 1, &m.Key) }
+
+func (m *LeaseInfoResponse) fields(c *wire.Codec) {
+	wire.Message(c, 1, m.Desc.fields)
+	wire.Int(c, 2, &m.Leaseholder)
+	wire.Int(c, 3, &m.Term)
+	wire.Int(c, 4, &m.Applied)
+	wire.Int(c, 5, &m.Bytes)
+	wire.Int(c, 6, &m.BatchesPerSecond)
+	timestamp(c, 7, &m.Freshest)
 }
 
-func (m *IncrementResponse) encode(e *encoder) { e.sint(1, m.NewValue) }
+func (m *ChecksumRequest) fields(c *wire.Codec) { wire.Bytes(c, 1, &m.Key) }
 
-func (m *IncrementResponse) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			m.NewValue = d.sint()
-		}
-	}
+func (m *ChecksumResponse) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, m.Digest[:])
+	wire.Int(c, 2, &m.Applied)
 }
 
-func (m *GCRequest) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.ts(2, m.Threshold)
-	for i := range m.Keys {
-		e.msg(3, &m.Keys[i])
-	}
+func (m *AdminMergeRequest) fields(c *wire.Codec) { wire.Bytes(c, 1, &m.Key) }
+
+func (m *AdminMergeResponse) fields(c *wire.Codec) { wire.Message(c, 1, m.Desc.fields) }
+
+func (m *AbandonMergeRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Int(c, 2, &m.Left)
+	wire.Int(c, 3, &m.LeftGeneration)
+	wire.Bytes(c, 4, &m.RightStart)
 }
 
-func (m *GCRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			m.Threshold = d.ts()
-		case 3:
-			elem(d, &m.Keys)
-		}
-	}
-}
-
-func (m *GCKey) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.ts(2, m.At)
-}
-
-func (m *GCKey) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.At = d.ts()
-		}
-	}
-}
-
-func (*GCResponse) encode(*encoder)   {}
-func (*GCResponse) decode(d *decoder) { d.skip() }
-
-func (m *AdminSplitRequest) encode(e *encoder) {
-	e.bytes(1, m.SplitKey)
-	e.bool(2, m.MayMerge)
-}
-
-func (m *AdminSplitRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.SplitKey = d.bytes()
-		case 2:
-			m.MayMerge = d.bool()
-		}
-	}
-}
-
-func (m *AdminSplitResponse) encode(e *encoder) {
-	e.msg(1, &m.Left)
-	e.msg(2, &m.Right)
-}
-
-func (m *AdminSplitResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			d.msg(&m.Left)
-		case 2:
-			d.msg(&m.Right)
-		}
-	}
-}
-
-func (m *AdminTransferLeaseRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.int(2, int64(m.Target))
-}
-
-func (m *AdminTransferLeaseRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.Target = keys.NodeID(d.int32())
-		}
-	}
-}
-
-func (*AdminTransferLeaseResponse) encode(*encoder)   {}
-func (*AdminTransferLeaseResponse) decode(d *decoder) { d.skip() }
-
-func (m *AdminChangeReplicasRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.int(2, m.Generation)
-	e.uint(3, uint64(m.Kind))
-	e.int(4, int64(m.Node))
-}
-
-func (m *AdminChangeReplicasRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.Generation = d.int()
-		case 3:
-			m.Kind = ReplicaChangeKind(d.enum(uint8(AddWitness)))
-		case 4:
-			m.Node = keys.NodeID(d.int32())
-		}
-	}
-}
-
-func (m *AdminChangeReplicasResponse) encode(e *encoder) { e.msg(1, &m.Desc) }
-
-func (m *AdminChangeReplicasResponse) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			d.msg(&m.Desc)
-		}
-	}
-}
-
-func (m *LeaseInfoRequest) encode(e *encoder) { e.bytes(1, m.Key) }
-
-func (m *LeaseInfoRequest) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			m.Key = d.bytes()
-		}
-	}
-}
-
-func (m *LeaseInfoResponse) encode(e *encoder) {
-	e.msg(1, &m.Desc)
-	e.int(2, int64(m.Leaseholder))
-	e.uint(3, m.Term)
-	e.uint(4, m.Applied)
-	e.int(5, m.Bytes)
-	e.int(6, m.BatchesPerSecond)
-	e.ts(7, m.Freshest)
-}
-
-func (m *LeaseInfoResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			d.msg(&m.Desc)
-		case 2:
-			m.Leaseholder = keys.NodeID(d.int32())
-		case 3:
-			m.Term = d.uint()
-		case 4:
-			m.Applied = d.uint()
-		case 5:
-			m.Bytes = d.int()
-		case 6:
-			m.BatchesPerSecond = d.int()
-		case 7:
-			m.Freshest = d.ts()
-		}
-	}
-}
-
-func (m *ChecksumRequest) encode(e *encoder) { e.bytes(1, m.Key) }
-
-func (m *ChecksumRequest) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			m.Key = d.bytes()
-		}
-	}
-}
-
-func (m *ChecksumResponse) encode(e *encoder) {
-	e.bytes(1, m.Digest[:])
-	e.uint(2, m.Applied)
-}
-
-func (m *ChecksumResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			if b := d.bytes(); len(b) == len(m.Digest) {
-				copy(m.Digest[:], b)
-			} else {
-				d.fail("digest has %d bytes, want %d", len(b), len(m.Digest))
-			}
-		case 2:
-			m.Applied = d.uint()
-		}
-	}
-}
+func (m *AbandonMergeResponse) fields(c *wire.Codec) { wire.Bool(c, 1, &m.Merged) }

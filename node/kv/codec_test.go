@@ -81,11 +81,11 @@ func filled[T any](t *testing.T, m T, seed int64) T {
 
 func TestEveryRequestAndResponseRoundTrips(t *testing.T) {
 	for n := 1; n < len(methods); n++ {
-		req, resp := filled(t, methods[n].request(), 5), filled(t, methods[n].response(), 9)
+		req, resp := filled(t, methods[n].request.new(), 5), filled(t, methods[n].response.new(), 9)
 		require.EqualValues(t, n, requestNumber(req))
 		require.EqualValues(t, n, responseNumber(resp))
 		t.Run(strings.TrimSuffix(strings.TrimPrefix(fmt.Sprintf("%T", req), "*kv."), "Request"), func(t *testing.T) {
-			ba := &BatchRequest{Requests: []Request{req, methods[n].request()}}
+			ba := &BatchRequest{Requests: []Request{req, methods[n].request.new()}}
 			filled(t, &ba.Header, 3)
 			got, err := DecodeBatchRequest(EncodeBatchRequest([]byte("x"), ba)[1:])
 			require.NoError(t, err)
@@ -109,7 +109,7 @@ func TestEveryRequestAndResponseRoundTrips(t *testing.T) {
 
 func TestEveryErrorRoundTrips(t *testing.T) {
 	for n := 1; n < len(errorTypes); n++ {
-		e := filled(t, errorTypes[n](), 4)
+		e := filled(t, errorTypes[n].new(), 4)
 		require.NotEmpty(t, e.Error())
 		require.EqualValues(t, n, errorNumber(e))
 		_, got, err := DecodeReply(EncodeReply(nil, nil, fmt.Errorf("wrapped: %w", e)))
@@ -152,11 +152,11 @@ func TestStoredFormsShareNoMemory(t *testing.T) {
 func TestCodecKnowsEveryType(t *testing.T) {
 	known := map[string]bool{}
 	for n := 1; n < len(methods); n++ {
-		known[reflect.TypeOf(methods[n].request()).Elem().Name()] = true
-		known[reflect.TypeOf(methods[n].response()).Elem().Name()] = true
+		known[reflect.TypeOf(methods[n].request.new()).Elem().Name()] = true
+		known[reflect.TypeOf(methods[n].response.new()).Elem().Name()] = true
 	}
 	for n := 1; n < len(errorTypes); n++ {
-		known[reflect.TypeOf(errorTypes[n]()).Elem().Name()] = true
+		known[reflect.TypeOf(errorTypes[n].new()).Elem().Name()] = true
 	}
 	fset, found := token.NewFileSet(), 0
 	for _, file := range []string{"api.go", "errors.go"} {
@@ -216,14 +216,14 @@ func TestReplicaChangeKindsAreBounded(t *testing.T) {
 func fuzzSeeds(f *testing.F) {
 	t := &testing.T{}
 	for n := 1; n < len(methods); n++ {
-		f.Add(EncodeBatchRequest(nil, &BatchRequest{Requests: []Request{filled(t, methods[n].request(), 3)}}))
-		f.Add(EncodeReply(nil, &BatchResponse{Responses: []Response{filled(t, methods[n].response(), 3)}}, nil))
+		f.Add(EncodeBatchRequest(nil, &BatchRequest{Requests: []Request{filled(t, methods[n].request.new(), 3)}}))
+		f.Add(EncodeReply(nil, &BatchResponse{Responses: []Response{filled(t, methods[n].response.new(), 3)}}, nil))
 	}
 	for kind := range DemoteToNonVoter + 1 {
 		f.Add(EncodeBatchRequest(nil, &BatchRequest{Requests: []Request{&AdminChangeReplicasRequest{Key: []byte("k"), Generation: 3, Kind: kind, Node: 2}}}))
 	}
 	for n := 1; n < len(errorTypes); n++ {
-		f.Add(EncodeReply(nil, nil, filled(t, errorTypes[n](), 3)))
+		f.Add(EncodeReply(nil, nil, filled(t, errorTypes[n].new(), 3)))
 	}
 	f.Add(EncodeTxn(nil, filled(t, new(Txn), 3)))
 	f.Add(EncodeRangeDescriptor(nil, filled(t, new(RangeDescriptor), 3)))
@@ -265,7 +265,7 @@ func TestMutatedInputNeverPanics(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
 		n := 1 + rng.IntN(len(methods)-1)
-		b := EncodeReply(nil, &BatchResponse{Responses: []Response{filled(t, methods[n].response(), 3)}}, nil)
+		b := EncodeReply(nil, &BatchResponse{Responses: []Response{filled(t, methods[n].response.new(), 3)}}, nil)
 		for range 3 {
 			b[rng.IntN(len(b))] ^= 1 << rng.IntN(8)
 		}

@@ -1,314 +1,93 @@
 package kv
 
-func (m *EndTxnRequest) encode(e *encoder) {
-	e.bool(1, m.Commit)
-	e.bool(2, m.CanCommitInOnePhase)
-	e.bool(3, m.AllReadsHere)
-	e.spans(4, m.ReadSpans)
-	for i := range m.InFlight {
-		e.msg(5, &m.InFlight[i])
-	}
-	e.spans(6, m.LockSpans)
-	e.ts(7, m.Deadline)
-	e.bool(8, m.NoRecord)
-	for i := range m.Locks {
-		e.msg(9, &m.Locks[i])
-	}
+import "github.com/atolldb/atoll/node/wire"
+
+func (m *EndTxnRequest) fields(c *wire.Codec) {
+	wire.Bool(c, 1, &m.Commit)
+	wire.Bool(c, 2, &m.CanCommitInOnePhase)
+	wire.Bool(c, 3, &m.AllReadsHere)
+	wire.List(c, 4, &m.ReadSpans, MaxListElements, spanFields)
+	wire.List(c, 5, &m.InFlight, MaxListElements, (*InFlightWrite).fields)
+	wire.List(c, 6, &m.LockSpans, MaxListElements, spanFields)
+	timestamp(c, 7, &m.Deadline)
+	wire.Bool(c, 8, &m.NoRecord)
+	wire.List(c, 9, &m.Locks, MaxListElements, (*LockClaim).fields)
 }
 
-func (m *EndTxnRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Commit = d.bool()
-		case 2:
-			m.CanCommitInOnePhase = d.bool()
-		case 3:
-			m.AllReadsHere = d.bool()
-		case 4:
-			d.spans(&m.ReadSpans)
-		case 5:
-			elem(d, &m.InFlight)
-		case 6:
-			d.spans(&m.LockSpans)
-		case 7:
-			m.Deadline = d.ts()
-		case 8:
-			m.NoRecord = d.bool()
-		case 9:
-			elem(d, &m.Locks)
-		}
-	}
+func (m *LockClaim) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	wire.Int(c, 2, &m.Table)
+	timestamp(c, 3, &m.Until)
 }
 
-func (m *LockClaim) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.uint(2, m.Table)
-	e.ts(3, m.Until)
+func (m *QueryLocksRequest) fields(c *wire.Codec) { span(c, 1, &m.Span) }
+
+func (*QueryLocksResponse) fields(*wire.Codec) {}
+
+func (m *EndTxnResponse) fields(c *wire.Codec) {
+	wire.Bool(c, 1, &m.OnePhase)
+	wire.Bool(c, 2, &m.Staging)
+	timestamp(c, 3, &m.CommitTimestamp)
 }
 
-func (m *LockClaim) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			m.Table = d.uint()
-		case 3:
-			m.Until = d.ts()
-		}
-	}
+func (m *HeartbeatTxnRequest) fields(c *wire.Codec) { wire.Bytes(c, 1, &m.Key) }
+
+func (*HeartbeatTxnResponse) fields(*wire.Codec) {}
+
+func (m *PushTxnRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Optional(c, 2, &m.Pusher, (*Txn).fields)
+	wire.Message(c, 3, m.Pushee.fields)
+	wire.Enum(c, 4, &m.Kind, PushTouch)
+	timestamp(c, 5, &m.PushTo)
+	wire.Bool(c, 6, &m.Force)
+	wire.Bool(c, 7, &m.WaitOnly)
 }
 
-func (m *QueryLocksRequest) encode(e *encoder) { e.span(1, m.Span) }
+func (m *PushTxnResponse) fields(c *wire.Codec) { wire.Message(c, 1, m.Pushee.fields) }
 
-func (m *QueryLocksRequest) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			m.Span = d.span()
-		}
-	}
+func (m *QueryTxnRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Fixed(c, 2, m.ID[:])
+	wire.Bool(c, 3, &m.WaitForUpdate)
+	wire.Repeated(c, 4, &m.KnownWaiters, MaxListElements, txnID)
 }
 
-func (*QueryLocksResponse) encode(*encoder)   {}
-func (*QueryLocksResponse) decode(d *decoder) { d.skip() }
-
-func (m *EndTxnResponse) encode(e *encoder) {
-	e.bool(1, m.OnePhase)
-	e.bool(2, m.Staging)
-	e.ts(3, m.CommitTimestamp)
+func (m *QueryTxnResponse) fields(c *wire.Codec) {
+	wire.Optional(c, 1, &m.Txn, (*Txn).fields)
+	wire.Repeated(c, 2, &m.Waiters, MaxListElements, txnID)
+	wire.List(c, 3, &m.Waiting, MaxListElements, (*TxnMeta).fields)
 }
 
-func (m *EndTxnResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.OnePhase = d.bool()
-		case 2:
-			m.Staging = d.bool()
-		case 3:
-			m.CommitTimestamp = d.ts()
-		}
-	}
+func (m *QueryIntentRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Message(c, 2, m.Txn.fields)
 }
 
-func (m *HeartbeatTxnRequest) encode(e *encoder) { e.bytes(1, m.Key) }
+func (m *QueryIntentResponse) fields(c *wire.Codec) { wire.Bool(c, 1, &m.Found) }
 
-func (m *HeartbeatTxnRequest) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			m.Key = d.bytes()
-		}
-	}
+func (m *RecoverTxnRequest) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.Key)
+	wire.Message(c, 2, m.Txn.fields)
+	wire.Bool(c, 3, &m.AllWritten)
+	wire.Bool(c, 4, &m.Reopen)
 }
 
-func (*HeartbeatTxnResponse) encode(*encoder)   {}
-func (*HeartbeatTxnResponse) decode(d *decoder) { d.skip() }
-
-func (m *PushTxnRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	if m.Pusher != nil {
-		e.msg(2, m.Pusher)
-	}
-	e.msg(3, &m.Pushee)
-	e.uint(4, uint64(m.Kind))
-	e.ts(5, m.PushTo)
-	e.bool(6, m.Force)
-	e.bool(7, m.WaitOnly)
+func (m *RecoverTxnResponse) fields(c *wire.Codec) {
+	wire.Message(c, 1, m.Txn.fields)
+	wire.Bool(c, 2, &m.Recorded)
 }
 
-func (m *PushTxnRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.Pusher = new(Txn)
-			d.msg(m.Pusher)
-		case 3:
-			d.msg(&m.Pushee)
-		case 4:
-			m.Kind = PushKind(d.enum(uint8(PushTouch)))
-		case 5:
-			m.PushTo = d.ts()
-		case 6:
-			m.Force = d.bool()
-		case 7:
-			m.WaitOnly = d.bool()
-		}
-	}
+func (m *ResolveIntentRequest) fields(c *wire.Codec) {
+	span(c, 1, &m.Span)
+	wire.Message(c, 2, m.Txn.fields)
+	wire.Enum(c, 3, &m.Status, TxnAborted)
+	wire.List(c, 4, &m.IgnoredSeqs, MaxListElements, (*SeqRange).fields)
+	wire.Bool(c, 5, &m.Partly)
+	wire.Bool(c, 6, &m.LocksOnly)
 }
 
-func (m *PushTxnResponse) encode(e *encoder) { e.msg(1, &m.Pushee) }
-
-func (m *PushTxnResponse) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			d.msg(&m.Pushee)
-		}
-	}
-}
-
-func (m *QueryTxnRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.id(2, m.ID)
-	e.bool(3, m.WaitForUpdate)
-	for _, id := range m.KnownWaiters {
-		e.bytes(4, id[:])
-	}
-}
-
-func (m *QueryTxnRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			m.ID = d.id()
-		case 3:
-			m.WaitForUpdate = d.bool()
-		case 4:
-			if d.room(len(m.KnownWaiters)) {
-				m.KnownWaiters = append(m.KnownWaiters, d.id())
-			}
-		}
-	}
-}
-
-func (m *QueryTxnResponse) encode(e *encoder) {
-	if m.Txn != nil {
-		e.msg(1, m.Txn)
-	}
-	for _, id := range m.Waiters {
-		e.bytes(2, id[:])
-	}
-	for i := range m.Waiting {
-		e.msg(3, &m.Waiting[i])
-	}
-}
-
-func (m *QueryTxnResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Txn = new(Txn)
-			d.msg(m.Txn)
-		case 2:
-			if d.room(len(m.Waiters)) {
-				m.Waiters = append(m.Waiters, d.id())
-			}
-		case 3:
-			elem(d, &m.Waiting)
-		}
-	}
-}
-
-func (m *QueryIntentRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.msg(2, &m.Txn)
-}
-
-func (m *QueryIntentRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			d.msg(&m.Txn)
-		}
-	}
-}
-
-func (m *QueryIntentResponse) encode(e *encoder) { e.bool(1, m.Found) }
-
-func (m *QueryIntentResponse) decode(d *decoder) {
-	for d.next() {
-		if d.num == 1 {
-			m.Found = d.bool()
-		}
-	}
-}
-
-func (m *RecoverTxnRequest) encode(e *encoder) {
-	e.bytes(1, m.Key)
-	e.msg(2, &m.Txn)
-	e.bool(3, m.AllWritten)
-	e.bool(4, m.Reopen)
-}
-
-func (m *RecoverTxnRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Key = d.bytes()
-		case 2:
-			d.msg(&m.Txn)
-		case 3:
-			m.AllWritten = d.bool()
-		case 4:
-			m.Reopen = d.bool()
-		}
-	}
-}
-
-func (m *RecoverTxnResponse) encode(e *encoder) {
-	e.msg(1, &m.Txn)
-	e.bool(2, m.Recorded)
-}
-
-func (m *RecoverTxnResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			d.msg(&m.Txn)
-		case 2:
-			m.Recorded = d.bool()
-		}
-	}
-}
-
-func (m *ResolveIntentRequest) encode(e *encoder) {
-	e.span(1, m.Span)
-	e.msg(2, &m.Txn)
-	e.uint(3, uint64(m.Status))
-	for i := range m.IgnoredSeqs {
-		e.msg(4, &m.IgnoredSeqs[i])
-	}
-	e.bool(5, m.Partly)
-	e.bool(6, m.LocksOnly)
-}
-
-func (m *ResolveIntentRequest) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Span = d.span()
-		case 2:
-			d.msg(&m.Txn)
-		case 3:
-			m.Status = TxnStatus(d.enum(uint8(TxnAborted)))
-		case 4:
-			elem(d, &m.IgnoredSeqs)
-		case 5:
-			m.Partly = d.bool()
-		case 6:
-			m.LocksOnly = d.bool()
-		}
-	}
-}
-
-func (m *ResolveIntentResponse) encode(e *encoder) {
-	e.int(1, m.Resolved)
-	e.spans(2, m.Rest)
-}
-
-func (m *ResolveIntentResponse) decode(d *decoder) {
-	for d.next() {
-		switch d.num {
-		case 1:
-			m.Resolved = d.int()
-		case 2:
-			d.spans(&m.Rest)
-		}
-	}
+func (m *ResolveIntentResponse) fields(c *wire.Codec) {
+	wire.Int(c, 1, &m.Resolved)
+	wire.List(c, 2, &m.Rest, MaxListElements, spanFields)
 }

@@ -35,11 +35,11 @@ func TestFixtures(t *testing.T) {
 	wiretest.Check(f, "BatchResponse", func(br *BatchResponse) []byte { return EncodeReply(nil, br, nil) }, decodeResponse,
 		wiretest.Samples(func(br *BatchResponse) { br.Responses = []Response{&PutResponse{}, &GetResponse{Exists: true}} })...)
 	for _, m := range methods[1:] {
-		checkRequest(f, m.request)
-		checkResponse(f, m.response)
+		checkRequest(f, m.request.new)
+		checkResponse(f, m.response.new)
 	}
-	for _, fresh := range errorTypes[1:] {
-		wiretest.Check(f, typeName(fresh()), encodeError, decodeError, wiretest.SamplesOf(fresh, nil)...)
+	for _, e := range errorTypes[1:] {
+		wiretest.Check(f, typeName(e.new()), encodeError, decodeError, wiretest.SamplesOf(e.new, nil)...)
 	}
 	wiretest.Check(f, "context", func(canceled *bool) []byte {
 		if *canceled {
