@@ -56,10 +56,11 @@ func (g *fakeGroup) Propose(ctx context.Context, cmd *raftcmd.Command) (Result, 
 	if g.reject || cmd.Term != g.term || !g.valid || cmd.ID != ([16]byte{}) && cmd.IssuedAt < g.dedupLowWater {
 		return Result{}, fmt.Errorf("%w: test", ErrRejected)
 	}
-	cmd, err := raftcmd.Decode(cmd.Encode())
+	cmds, err := raftcmd.DecodeEntry(raftcmd.AppendToEntry(raftcmd.NewEntry(nil), cmd.Encode()))
 	if err != nil {
 		return Result{}, err
 	}
+	cmd = cmds[0]
 	g.index++
 	g.commands++
 	if cmd.ID != ([16]byte{}) {

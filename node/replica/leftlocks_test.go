@@ -214,7 +214,10 @@ func TestDamagedLocksOfATransferAreLost(t *testing.T) {
 		r := newBed(t, Limits{}).replicas[0]
 		before := life(r, "a")
 		state, _ := r.HandOver(1, hlc.Timestamp{})
-		require.NoError(t, r.TakeOver(wire.AppendBytes(state, leftLocks, []byte{0xff})))
+		damaged, err := decodeLeftover(state)
+		require.NoError(t, err)
+		damaged.encoded = []byte{0xff}
+		require.NoError(t, r.TakeOver(wire.Encode(nil, damaged.fields)))
 		r.OnLease(2, hlc.Timestamp{})
 		require.NotEqual(t, before, life(r, "a"))
 		require.Greater(t, r.leaseTerm.Load().lockAfter.Load(), time.Now().Add(longestLease).UnixNano()-1)

@@ -153,14 +153,19 @@ func (r *Replica) TakeOver(state []byte) error {
 
 var errCorruptLocks = errors.New("replica: locks that were handed over are damaged")
 
-const (
-	leftTerm       = 1
-	leftGeneration = 2
-	leftLocks      = 3
-	leftLockAfter  = 4
-	leftEndedWall  = 5
-	leftEndedLogic = 6
-)
+func (l *leftover) fields(c *wire.Codec) {
+	wire.Int(c, 1, &l.term)
+	wire.Int(c, 2, &l.generation)
+	if wire.Bytes(c, 3, &l.encoded) {
+		l.encoded = bytes.Clone(l.encoded)
+	}
+	wire.Int(c, 4, &l.lockAfter)
+	wire.Int(c, 5, &l.ended.WallNanos)
+	wire.Int(c, 6, &l.ended.Logical)
+	if len(l.encoded) == 0 {
+		c.Failf("there is no lock table")
+	}
+}
 
 // encode returns the state for another node, with the locks from start on; false if that takes more
 // than limit bytes.
@@ -169,38 +174,14 @@ func (l *leftover) encode(start keys.Key, limit int) ([]byte, bool) {
 	if !ok {
 		return nil, false
 	}
-	after := max(l.lockAfter, l.locks.FreeAfter().WallNanos)
-	b := wire.AppendUint(nil, leftTerm, l.term)
-	b = wire.AppendUint(b, leftGeneration, uint64(l.generation))
-	b = wire.AppendBytes(b, leftLocks, locks)
-	b = wire.AppendUint(b, leftLockAfter, uint64(after))
-	b = wire.AppendUint(b, leftEndedWall, uint64(l.ended.WallNanos))
-	return wire.AppendUint(b, leftEndedLogic, uint64(l.ended.Logical)), true
+	sent := *l
+	sent.encoded, sent.lockAfter = locks, max(l.lockAfter, l.locks.FreeAfter().WallNanos)
+	return wire.Encode(nil, sent.fields), true
 }
 
 func decodeLeftover(b []byte) (*leftover, error) {
 	l := &leftover{}
-	err := wire.Fields(b, errCorruptLocks, func(n wire.Number, v uint64, data []byte) error {
-		switch n {
-		case leftTerm:
-			l.term = v
-		case leftGeneration:
-			l.generation = int64(v)
-		case leftLocks:
-			l.encoded = bytes.Clone(data)
-		case leftLockAfter:
-			l.lockAfter = int64(v)
-		case leftEndedWall:
-			l.ended.WallNanos = int64(v)
-		case leftEndedLogic:
-			l.ended.Logical = int32(v)
-		}
-		return nil
-	})
-	if err == nil && len(l.encoded) == 0 {
-		err = errCorruptLocks
-	}
-	return l, err
+	return l, wire.Decode(b, errCorruptLocks, l.fields)
 }
 
 // LockWaits lists requests that wait for rows here, at most limit.

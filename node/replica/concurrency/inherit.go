@@ -176,20 +176,44 @@ func (t *LockTable) inherit(start keys.Key, lives []life, locks []heldLock) {
 	}
 }
 
-// The wire format of a table: its lives, and each transaction with its locks. A key is written as how
-// many bytes it shares with the one before it, and the others.
-const (
-	tableLife  = 1
-	tableTxn   = 2
-	lifeFrom   = 1
-	lifeID     = 2
-	txnMeta    = 1
-	txnLocksAt = 2
-	txnWeaker  = 3 // the places among its locks of those that are weaker than written
-	txnRemoval = 4 // and of those for a removal, which are written as exclusive
+// tableMessage is the wire form of a table: its lives, and each transaction with its locks.
+type tableMessage struct {
+	lives   []life
+	txns    []txnMessage
+	maxTxns int // for decoding
+}
 
-	intentFlag = 0x80
-)
+func (m *tableMessage) fields(c *wire.Codec) {
+	wire.List(c, 1, &m.lives, maxLives, (*life).fields)
+	wire.List(c, 2, &m.txns, m.maxTxns, (*txnMessage).fields)
+}
+
+func (l *life) fields(c *wire.Codec) {
+	if wire.Bytes(c.Always(), 1, &l.from) {
+		l.from = l.from.Clone()
+	}
+	wire.Int(c, 2, &l.id)
+}
+
+// txnMessage is a transaction with its locks.
+type txnMessage struct {
+	meta []byte
+	// locks has each key as how many bytes it shares with the one before it, and the others.
+	locks []byte
+	// weaker lists the places among the locks of those that are weaker than written.
+	weaker []byte
+	// removal lists the places of those for a removal, which are written as exclusive.
+	removal []byte
+}
+
+func (m *txnMessage) fields(c *wire.Codec) {
+	wire.Bytes(c, 1, &m.meta)
+	wire.Bytes(c, 2, &m.locks)
+	wire.Bytes(c, 3, &m.weaker)
+	wire.Bytes(c, 4, &m.removal)
+}
+
+const intentFlag = 0x80
 
 // maxTableBytes bounds the keys of a table that is sent, which are shorter on the wire: keys that differ at
 // their ends only take next to nothing there, and all of their length in the table that is made of them.
@@ -200,10 +224,7 @@ var errCorruptTable = errors.New("concurrency: a lock table is damaged")
 // Encode returns the locks on keys from start on for a table on another node; false if they take
 // more than limit bytes, or are more than DecodeLockTable takes.
 func (t *LockTable) Encode(start keys.Key, limit int) ([]byte, bool) {
-	var b []byte
-	for _, l := range t.livesFrom(start) {
-		b = wire.AppendBytes(b, tableLife, wire.AppendUint(wire.AppendBytes(nil, lifeFrom, l.from), lifeID, l.id))
-	}
+	b := wire.Encode(nil, (&tableMessage{lives: t.livesFrom(start)}).fields)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	count, room := 0, maxTableBytes
@@ -230,14 +251,8 @@ func (t *LockTable) Encode(start keys.Key, limit int) ([]byte, bool) {
 			}
 		}
 		if len(locks) > 0 && !t.leaveOut(id) {
-			txn := wire.AppendBytes(wire.AppendBytes(nil, txnMeta, kv.EncodeTxnMeta(nil, &tl.meta)), txnLocksAt, locks)
-			if len(weaker) > 0 {
-				txn = wire.AppendBytes(txn, txnWeaker, weaker)
-			}
-			if len(removal) > 0 {
-				txn = wire.AppendBytes(txn, txnRemoval, removal)
-			}
-			b = wire.AppendBytes(b, tableTxn, txn)
+			txn := txnMessage{meta: kv.EncodeTxnMeta(nil, &tl.meta), locks: locks, weaker: weaker, removal: removal}
+			b = wire.Encode(b, (&tableMessage{txns: []txnMessage{txn}}).fields) // adds to the list
 		}
 	}
 	return b, len(b) <= limit
@@ -263,58 +278,49 @@ func appendLock(b []byte, last, key keys.Key, h *holder) []byte {
 
 // DecodeLockTable makes a table of what Encode returned.
 func DecodeLockTable(b []byte, limits LockLimits, now func() time.Time) (*LockTable, error) {
-	t := NewLockTable(limits, now)
-	var lives []life
+	m := tableMessage{maxTxns: limits.Locks} // each has a lock
+	err := wire.Decode(b, errCorruptTable, m.fields)
+	if err != nil {
+		return nil, err
+	}
+	for i, l := range m.lives {
+		if l.id == 0 || i > 0 && !m.lives[i-1].from.Less(l.from) {
+			return nil, fmt.Errorf("%w: life %d", errCorruptTable, i)
+		}
+	}
 	var locks []heldLock
 	room := maxTableBytes
-	err := wire.Fields(b, errCorruptTable, func(n wire.Number, _ uint64, data []byte) error {
-		switch n {
-		case tableLife:
-			var l life
-			err := wire.Fields(data, errCorruptTable, func(n wire.Number, v uint64, data []byte) error {
-				switch n {
-				case lifeFrom:
-					l.from = keys.Key(data).Clone()
-				case lifeID:
-					l.id = v
-				}
-				return nil
-			})
-			if k := len(lives); err == nil && (l.id == 0 || k > 0 && !lives[k-1].from.Less(l.from) || k >= maxLives) {
-				return fmt.Errorf("%w: life %d", errCorruptTable, k)
-			}
-			lives = append(lives, l)
-			return err
-		case tableTxn:
-			var meta kv.TxnMeta
-			first := len(locks)
-			return wire.Fields(data, errCorruptTable, func(n wire.Number, _ uint64, data []byte) (err error) {
-				switch n {
-				case txnMeta:
-					meta, err = kv.DecodeTxnMeta(data)
-				case txnLocksAt:
-					locks, err = decodeLocks(locks, data, &meta, &room)
-				case txnWeaker:
-					err = adjust(locks[first:], data, func(s kv.LockStrength) kv.LockStrength {
-						n, _ := s.Wire()
-						return kv.StrengthOf(n, true)
-					})
-				case txnRemoval:
-					err = adjust(locks[first:], data, func(kv.LockStrength) kv.LockStrength { return kv.LockRemoval })
-				}
-				return err
-			})
+	for i := range m.txns {
+		if locks, err = m.txns[i].appendLocks(locks, &room); err != nil {
+			return nil, err
 		}
-		return nil
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case len(lives) == 0 || len(locks) > limits.Locks:
-		return nil, fmt.Errorf("%w: %d lives, %d locks", errCorruptTable, len(lives), len(locks))
 	}
-	t.inherit(lives[0].from, lives, locks)
+	if len(m.lives) == 0 || len(locks) > limits.Locks {
+		return nil, fmt.Errorf("%w: %d lives, %d locks", errCorruptTable, len(m.lives), len(locks))
+	}
+	t := NewLockTable(limits, now)
+	t.inherit(m.lives[0].from, m.lives, locks)
 	return t, nil
+}
+
+// appendLocks appends the transaction's locks, and takes the bytes of their keys from room.
+func (m *txnMessage) appendLocks(locks []heldLock, room *int) ([]heldLock, error) {
+	meta, err := kv.DecodeTxnMeta(m.meta)
+	if err != nil {
+		return nil, err
+	}
+	first := len(locks)
+	if locks, err = decodeLocks(locks, m.locks, &meta, room); err != nil {
+		return nil, err
+	}
+	err = adjust(locks[first:], m.weaker, func(s kv.LockStrength) kv.LockStrength {
+		n, _ := s.Wire()
+		return kv.StrengthOf(n, true)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return locks, adjust(locks[first:], m.removal, func(kv.LockStrength) kv.LockStrength { return kv.LockRemoval })
 }
 
 // adjust gives the locks at the places that b lists the strength that they have, which follows from the one written.

@@ -109,24 +109,13 @@ func TestEncodedTablesCanBeDecoded(t *testing.T) {
 }
 
 // olderReads returns the parts of a table that versions before the four strengths know.
-func olderReads(t *testing.T, b []byte) (out []byte) {
-	require.NoError(t, wire.Fields(b, errCorruptTable, func(n wire.Number, _ uint64, data []byte) error {
-		if n == tableTxn {
-			txn := []byte{}
-			require.NoError(t, wire.Fields(data, errCorruptTable, func(n wire.Number, _ uint64, data []byte) error {
-				if n == txnMeta || n == txnLocksAt {
-					txn = wire.AppendBytes(txn, n, data)
-				}
-				return nil
-			}))
-			data = txn
-		}
-		if n == tableTxn || n == tableLife {
-			out = wire.AppendBytes(out, n, data)
-		}
-		return nil
-	}))
-	return out
+func olderReads(t *testing.T, b []byte) []byte {
+	m := tableMessage{maxTxns: wire.NoLimit}
+	require.NoError(t, wire.Decode(b, errCorruptTable, m.fields))
+	for i, txn := range m.txns {
+		m.txns[i] = txnMessage{meta: txn.meta, locks: txn.locks}
+	}
+	return wire.Encode(nil, m.fields)
 }
 
 // While nodes are updated one by one, an older one may take a table over: it takes each lock for the next

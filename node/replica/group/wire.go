@@ -14,13 +14,14 @@ import (
 	"github.com/atolldb/atoll/node/wire"
 )
 
-// Messages of a snapshot transfer. Each is a version byte and fields in protobuf wire
-// format; unknown fields are skipped.
+// Messages of a snapshot transfer. Each is a version byte and fields (see package wire).
 
 const wireVersion = 1
 
 // ErrCorrupt marks bytes from the network that are no message, or are damaged.
 var ErrCorrupt = errors.New("group: corrupt message")
+
+var messageFormat = wire.Format{Version: wireVersion, Corrupt: ErrCorrupt}
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -61,128 +62,74 @@ type endMsg struct {
 	crc    uint32 // Castagnoli, of the data of all chunks
 }
 
-func (m *beginMsg) encode() []byte {
-	b := wire.AppendBytes([]byte{wireVersion}, 1, m.id[:])
-	b = wire.AppendUint(b, 2, uint64(m.rangeID))
-	b = wire.AppendBytes(b, 3, []byte(m.to))
-	b = wire.AppendUint(b, 4, m.raftTerm)
-	b = wire.AppendUint(b, 5, m.pos.Index)
-	b = wire.AppendUint(b, 6, m.pos.Term)
-	b = wire.AppendBytes(b, 7, raftcmd.EncodeDescriptor(&m.desc))
-	if m.witness {
-		b = wire.AppendUint(b, 8, 1)
+func (m *beginMsg) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, m.id[:])
+	wire.Int(c, 2, &m.rangeID)
+	wire.String(c.Always(), 3, &m.to)
+	wire.Int(c, 4, &m.raftTerm)
+	wire.Int(c, 5, &m.pos.Index)
+	wire.Int(c, 6, &m.pos.Term)
+	raftcmd.DescriptorField(c, 7, &m.desc)
+	wire.Bool(c, 8, &m.witness)
+	if m.rangeID <= 0 || m.desc.RangeID != m.rangeID || m.pos.Index == 0 || m.pos.Term == 0 {
+		c.Failf("snapshot of range %d at %+v with descriptor of range %d", m.rangeID, m.pos, m.desc.RangeID)
 	}
-	return b
 }
+
+func (m *beginMsg) encode() []byte { return messageFormat.Encode(m.fields) }
 
 func decodeBegin(b []byte) (*beginMsg, error) {
 	m := &beginMsg{}
-	err := fields(b, func(num wire.Number, v uint64, data []byte) error {
-		switch num {
-		case 1:
-			return copyID(&m.id, data)
-		case 2:
-			m.rangeID = keys.RangeID(v)
-		case 3:
-			m.to = raft.ServerID(data)
-		case 4:
-			m.raftTerm = v
-		case 5:
-			m.pos.Index = v
-		case 6:
-			m.pos.Term = v
-		case 7:
-			d, err := raftcmd.DecodeDescriptor(data)
-			if err != nil {
-				return err
-			}
-			m.desc = *d
-		case 8:
-			m.witness = v != 0
-		}
-		return nil
-	})
-	if err == nil && (m.rangeID <= 0 || m.desc.RangeID != m.rangeID || m.pos.Index == 0 || m.pos.Term == 0) {
-		err = fmt.Errorf("%w: snapshot of range %d at %+v with descriptor of range %d", ErrCorrupt, m.rangeID, m.pos, m.desc.RangeID)
-	}
-	return m, err
+	return m, messageFormat.Decode(b, m.fields)
 }
 
-func (m *reply) encode() []byte {
-	b := wire.AppendUint([]byte{wireVersion}, 1, m.term)
-	b = wire.AppendUint(b, 2, flag(m.success))
-	return wire.AppendUint(b, 3, flag(m.send))
+func (m *reply) fields(c *wire.Codec) {
+	wire.Int(c, 1, &m.term)
+	wire.Bool(c, 2, &m.success)
+	wire.Bool(c, 3, &m.send)
 }
+
+func (m *reply) encode() []byte { return messageFormat.Encode(m.fields) }
 
 func decodeReply(b []byte) (*reply, error) {
 	m := &reply{}
-	return m, fields(b, func(num wire.Number, v uint64, _ []byte) error {
-		switch num {
-		case 1:
-			m.term = v
-		case 2:
-			m.success = v != 0
-		case 3:
-			m.send = v != 0
+	return m, messageFormat.Decode(b, m.fields)
+}
+
+func (m *chunkMsg) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, m.id[:])
+	wire.Int(c, 2, &m.seq)
+	wire.Int(c, 3, &m.crc)
+	wire.Bytes(c.Always(), 4, &m.data)
+	if c.Decoding() {
+		if crc := crc32.Checksum(m.data, castagnoli); crc != m.crc {
+			c.Failf("chunk %d of snapshot %x has checksum %08x, announced %08x", m.seq, m.id, crc, m.crc)
 		}
-		return nil
-	})
+	}
 }
 
 func (m *chunkMsg) encode() []byte {
-	b := make([]byte, 1, len(m.data)+64)
-	b[0] = wireVersion
-	b = wire.AppendBytes(b, 1, m.id[:])
-	b = wire.AppendUint(b, 2, m.seq)
-	b = wire.AppendUint(b, 3, uint64(m.crc))
-	return wire.AppendBytes(b, 4, m.data)
+	return wire.Encode(append(make([]byte, 0, len(m.data)+64), wireVersion), m.fields)
 }
 
 // decodeChunk keeps b. It verifies the checksum.
 func decodeChunk(b []byte) (*chunkMsg, error) {
 	m := &chunkMsg{}
-	err := fields(b, func(num wire.Number, v uint64, data []byte) error {
-		switch num {
-		case 1:
-			return copyID(&m.id, data)
-		case 2:
-			m.seq = v
-		case 3:
-			m.crc = uint32(v)
-		case 4:
-			m.data = data
-		}
-		return nil
-	})
-	if err == nil && crc32.Checksum(m.data, castagnoli) != m.crc {
-		err = fmt.Errorf("%w: chunk %d of snapshot %x has checksum %08x, announced %08x", ErrCorrupt, m.seq, m.id,
-			crc32.Checksum(m.data, castagnoli), m.crc)
-	}
-	return m, err
+	return m, messageFormat.Decode(b, m.fields)
 }
 
-func (m *endMsg) encode() []byte {
-	b := wire.AppendBytes([]byte{wireVersion}, 1, m.id[:])
-	b = wire.AppendUint(b, 2, m.chunks)
-	b = wire.AppendUint(b, 3, m.pairs)
-	return wire.AppendUint(b, 4, uint64(m.crc))
+func (m *endMsg) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, m.id[:])
+	wire.Int(c, 2, &m.chunks)
+	wire.Int(c, 3, &m.pairs)
+	wire.Int(c, 4, &m.crc)
 }
+
+func (m *endMsg) encode() []byte { return messageFormat.Encode(m.fields) }
 
 func decodeEnd(b []byte) (*endMsg, error) {
 	m := &endMsg{}
-	return m, fields(b, func(num wire.Number, v uint64, data []byte) error {
-		switch num {
-		case 1:
-			return copyID(&m.id, data)
-		case 2:
-			m.chunks = v
-		case 3:
-			m.pairs = v
-		case 4:
-			m.crc = uint32(v)
-		}
-		return nil
-	})
+	return m, messageFormat.Decode(b, m.fields)
 }
 
 // appendPair adds a key-value pair to a chunk's data.
@@ -216,29 +163,4 @@ func eachPair(b []byte, fn func(key, value []byte) error) error {
 		}
 	}
 	return nil
-}
-
-func flag(v bool) uint64 {
-	if v {
-		return 1
-	}
-	return 0
-}
-
-func copyID(to *snapshotID, b []byte) error {
-	if len(b) != len(to) {
-		return fmt.Errorf("%w: snapshot ID of %d bytes, want %d", ErrCorrupt, len(b), len(to))
-	}
-	copy(to[:], b)
-	return nil
-}
-
-// fields calls fn for every varint (v) and length-delimited (data) field behind the
-// version byte.
-func fields(b []byte, f func(n wire.Number, v uint64, data []byte) error) error {
-	b, err := wire.Body(b, wireVersion, ErrCorrupt)
-	if err != nil {
-		return err
-	}
-	return wire.Fields(b, ErrCorrupt, f)
 }

@@ -17,7 +17,7 @@ func TestFixtures(t *testing.T) {
 			}
 		}
 	})
-	wiretest.Check(f, "Command", (*Command).Encode, wiretest.Deref(Decode), commands...)
+	wiretest.Check(f, "Command", (*Command).Encode, wiretest.Deref(decode), commands...)
 	wiretest.Check(f, "FreezeTrigger", (*FreezeTrigger).Encode, wiretest.Deref(DecodeFreeze), *commands[0].Freeze)
 	wiretest.Check(f, "entry", func(cmds *[]*Command) []byte {
 		entry := NewEntry(nil)

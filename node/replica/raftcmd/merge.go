@@ -1,8 +1,6 @@
 package raftcmd
 
 import (
-	"fmt"
-
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
@@ -44,116 +42,44 @@ type MergeTrigger struct {
 	DedupLowWater int64
 }
 
-const (
-	freezeAttempt        = 1
-	freezeLeft           = 2
-	freezeLeftStart      = 3
-	freezeLeftGeneration = 4
-	freezeGeneration     = 5
-
-	mergeAttempt        = 1
-	mergeMerged         = 2
-	mergeLeftGeneration = 3
-	mergeRight          = 4
-	mergeWall           = 5
-	mergeLogical        = 6
-	mergeDedupLowWater  = 7
-)
+func (f *FreezeTrigger) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, f.Attempt[:])
+	wire.Int(c, 2, &f.Left)
+	if wire.Bytes(c, 3, &f.LeftStart) {
+		f.LeftStart = f.LeftStart.Clone()
+	}
+	wire.Int(c, 4, &f.LeftGeneration)
+	wire.Int(c, 5, &f.Generation)
+	if f.Left <= 0 || f.Attempt == (ID{}) {
+		c.Failf("freeze for a merge into range %d, attempt %x", f.Left, f.Attempt)
+	}
+}
 
 // Encode returns the trigger's encoding; a frozen range's state holds it as well.
-func (f *FreezeTrigger) Encode() []byte {
-	b := wire.AppendBytes(nil, freezeAttempt, f.Attempt[:])
-	b = wire.AppendUint(b, freezeLeft, uint64(f.Left))
-	if len(f.LeftStart) > 0 {
-		b = wire.AppendBytes(b, freezeLeftStart, f.LeftStart)
-	}
-	b = wire.AppendUint(b, freezeLeftGeneration, uint64(f.LeftGeneration))
-	return wire.AppendUint(b, freezeGeneration, uint64(f.Generation))
-}
+func (f *FreezeTrigger) Encode() []byte { return wire.Encode(nil, f.fields) }
 
 // DecodeFreeze parses what Encode wrote. The result shares no memory with b.
 func DecodeFreeze(b []byte) (*FreezeTrigger, error) {
 	f := &FreezeTrigger{}
-	err := wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) (err error) {
-		switch num {
-		case freezeAttempt:
-			f.Attempt, err = decodeID(data)
-		case freezeLeft:
-			f.Left = keys.RangeID(v)
-		case freezeLeftStart:
-			f.LeftStart = keys.Key(data).Clone()
-		case freezeLeftGeneration:
-			f.LeftGeneration = int64(v)
-		case freezeGeneration:
-			f.Generation = int64(v)
-		}
-		return err
-	})
-	if err == nil && (f.Left <= 0 || f.Attempt == (ID{})) {
-		err = fmt.Errorf("%w: freeze for a merge into range %d, attempt %x", ErrCorrupt, f.Left, f.Attempt)
-	}
-	return f, err
+	return f, wire.Decode(b, ErrCorrupt, f.fields)
 }
 
-func (u *UnfreezeTrigger) encode() []byte { return wire.AppendBytes(nil, freezeAttempt, u.Attempt[:]) }
-
-func decodeUnfreeze(b []byte) (*UnfreezeTrigger, error) {
-	u := &UnfreezeTrigger{}
-	err := wire.Fields(b, ErrCorrupt, func(num wire.Number, _ uint64, data []byte) (err error) {
-		if num == freezeAttempt {
-			u.Attempt, err = decodeID(data)
-		}
-		return err
-	})
-	if err == nil && u.Attempt == (ID{}) {
-		err = fmt.Errorf("%w: the end of a freeze names no attempt", ErrCorrupt)
+func (u *UnfreezeTrigger) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, u.Attempt[:])
+	if u.Attempt == (ID{}) {
+		c.Failf("the end of a freeze names no attempt")
 	}
-	return u, err
 }
 
-func (m *MergeTrigger) encode() []byte {
-	b := wire.AppendBytes(nil, mergeAttempt, m.Attempt[:])
-	b = wire.AppendBytes(b, mergeMerged, EncodeDescriptor(&m.Merged))
-	b = wire.AppendUint(b, mergeLeftGeneration, uint64(m.LeftGeneration))
-	b = wire.AppendUint(b, mergeRight, uint64(m.Right))
-	b = wire.AppendUint(b, mergeWall, uint64(m.HighWater.WallNanos))
-	b = wire.AppendUint(b, mergeLogical, uint64(m.HighWater.Logical))
-	return wire.AppendUint(b, mergeDedupLowWater, uint64(m.DedupLowWater))
-}
-
-func decodeMerge(b []byte) (*MergeTrigger, error) {
-	m := &MergeTrigger{}
-	err := wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) (err error) {
-		switch num {
-		case mergeAttempt:
-			m.Attempt, err = decodeID(data)
-		case mergeMerged:
-			var d *kv.RangeDescriptor
-			if d, err = DecodeDescriptor(data); err == nil {
-				m.Merged = *d
-			}
-		case mergeLeftGeneration:
-			m.LeftGeneration = int64(v)
-		case mergeRight:
-			m.Right = keys.RangeID(v)
-		case mergeWall:
-			m.HighWater.WallNanos = int64(v)
-		case mergeLogical:
-			m.HighWater.Logical = int32(v)
-		case mergeDedupLowWater:
-			m.DedupLowWater = int64(v)
-		}
-		return err
-	})
-	if err == nil && (m.Merged.RangeID <= 0 || m.Right <= 0 || m.Right == m.Merged.RangeID || m.Attempt == (ID{})) {
-		err = fmt.Errorf("%w: merge of range %d into range %d, attempt %x", ErrCorrupt, m.Right, m.Merged.RangeID, m.Attempt)
+func (m *MergeTrigger) fields(c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, m.Attempt[:])
+	DescriptorField(c, 2, &m.Merged)
+	wire.Int(c, 3, &m.LeftGeneration)
+	wire.Int(c, 4, &m.Right)
+	wire.Int(c, 5, &m.HighWater.WallNanos)
+	wire.Int(c, 6, &m.HighWater.Logical)
+	wire.Int(c, 7, &m.DedupLowWater)
+	if m.Merged.RangeID <= 0 || m.Right <= 0 || m.Right == m.Merged.RangeID || m.Attempt == (ID{}) {
+		c.Failf("merge of range %d into range %d, attempt %x", m.Right, m.Merged.RangeID, m.Attempt)
 	}
-	return m, err
-}
-
-func decodeID(b []byte) (id ID, err error) {
-	if len(b) != len(id) {
-		return id, fmt.Errorf("%w: ID of %d bytes, want %d", ErrCorrupt, len(b), len(id))
-	}
-	return ID(b), nil
 }

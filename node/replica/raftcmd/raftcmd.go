@@ -7,7 +7,7 @@
 // One raft entry carries several commands: the proposer concatenates those that wait while
 // earlier entries are in flight (package group).
 //
-// Wire format: protobuf wire format, written by hand. Unknown fields are skipped, so that a
+// The format is that of package wire. Unknown fields are skipped, so that a
 // newer node's optional fields don't stop an older one during a rolling upgrade; a field
 // that an older node must not skip raises the version of the entry that carries it, and of that
 // one only. Entries of version 1 have no issue times: they are still read, and applied as they were
@@ -18,8 +18,6 @@ package raftcmd
 import (
 	"errors"
 	"fmt"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
@@ -100,150 +98,59 @@ type SplitTrigger struct {
 	Locks []byte
 }
 
-const (
-	fieldID         = 1
-	fieldTerm       = 2
-	fieldProposer   = 3
-	fieldBatch      = 4
-	fieldSplitLeft  = 5
-	fieldSplitRight = 6
-	fieldChangeDesc = 7
-	fieldGCWall     = 8
-	fieldGCLogical  = 9
-	fieldDigest     = 10
-	fieldLogical    = 11
-	fieldOutcome    = 12
-	fieldSplitWall  = 13
-	fieldSplitLogic = 14
-	fieldIssuedAt   = 15
-	fieldSplitLocks = 16
-	fieldFreeze     = 20
-	fieldUnfreeze   = 21
-	fieldMerge      = 22
-)
-
-// Encode returns the command's encoding.
-func (c *Command) Encode() []byte {
-	return c.Append(make([]byte, 0, len(c.Batch)+96))
+func (cmd *Command) fields(c *wire.Codec) {
+	wire.Fixed(c, 1, cmd.ID[:])
+	wire.Int(c, 15, &cmd.IssuedAt)
+	wire.Int(c, 2, &cmd.Term)
+	wire.Int(c, 3, &cmd.Proposer)
+	wire.Bytes(c, 4, &cmd.Batch)
+	cmd.splitFields(c)
+	optionalDescriptor(c, 7, &cmd.ChangeDesc)
+	wire.Int(c, 8, &cmd.GCThreshold.WallNanos)
+	wire.Int(c, 9, &cmd.GCThreshold.Logical)
+	wire.Optional(c, 20, &cmd.Freeze, (*FreezeTrigger).fields)
+	wire.Optional(c, 21, &cmd.Unfreeze, (*UnfreezeTrigger).fields)
+	wire.Optional(c, 22, &cmd.Merge, (*MergeTrigger).fields)
+	wire.Bool(c, 10, &cmd.Digest)
+	wire.Sint(c, 11, &cmd.LogicalBytes)
+	wire.Bytes(c, 12, &cmd.Outcome)
 }
 
-// Append appends the command's encoding to b.
-func (c *Command) Append(b []byte) []byte {
-	if c.ID != (ID{}) {
-		b = wire.AppendBytes(b, fieldID, c.ID[:])
-	}
-	b = wire.AppendUint(b, fieldIssuedAt, uint64(c.IssuedAt))
-	b = wire.AppendUint(b, fieldTerm, c.Term)
-	b = wire.AppendUint(b, fieldProposer, uint64(c.Proposer))
-	if len(c.Batch) > 0 {
-		b = wire.AppendBytes(b, fieldBatch, c.Batch)
-	}
-	if c.Split != nil {
-		b = wire.AppendBytes(b, fieldSplitLeft, EncodeDescriptor(&c.Split.Left))
-		b = wire.AppendBytes(b, fieldSplitRight, EncodeDescriptor(&c.Split.Right))
-		b = wire.AppendUint(b, fieldSplitWall, uint64(c.Split.HighWater.WallNanos))
-		b = wire.AppendUint(b, fieldSplitLogic, uint64(c.Split.HighWater.Logical))
-		if len(c.Split.Locks) > 0 {
-			b = wire.AppendBytes(b, fieldSplitLocks, c.Split.Locks)
-		}
-	}
-	if c.ChangeDesc != nil {
-		b = wire.AppendBytes(b, fieldChangeDesc, EncodeDescriptor(c.ChangeDesc))
-	}
-	b = wire.AppendUint(b, fieldGCWall, uint64(c.GCThreshold.WallNanos))
-	b = wire.AppendUint(b, fieldGCLogical, uint64(c.GCThreshold.Logical))
-	if c.Freeze != nil {
-		b = wire.AppendBytes(b, fieldFreeze, c.Freeze.Encode())
-	}
-	if c.Unfreeze != nil {
-		b = wire.AppendBytes(b, fieldUnfreeze, c.Unfreeze.encode())
-	}
-	if c.Merge != nil {
-		b = wire.AppendBytes(b, fieldMerge, c.Merge.encode())
-	}
-	if c.Digest {
-		b = wire.AppendUint(b, fieldDigest, 1)
-	}
-	b = wire.AppendUint(b, fieldLogical, protowire.EncodeZigZag(c.LogicalBytes))
-	if len(c.Outcome) > 0 {
-		b = wire.AppendBytes(b, fieldOutcome, c.Outcome)
-	}
-	return b
-}
-
-// Decode parses one command. The result shares memory with b.
-func Decode(b []byte) (*Command, error) {
-	c := &Command{}
+// splitFields declares the parts of Split, which are fields of the command itself.
+func (cmd *Command) splitFields(c *wire.Codec) {
 	var left, right *kv.RangeDescriptor
 	var high hlc.Timestamp
 	var locks []byte
-	err := wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) (err error) {
-		switch num {
-		case fieldID:
-			if len(data) != len(c.ID) {
-				return fmt.Errorf("%w: command ID of %d bytes, want %d", ErrCorrupt, len(data), len(c.ID))
-			}
-			copy(c.ID[:], data)
-		case fieldIssuedAt:
-			c.IssuedAt = int64(v)
-		case fieldTerm:
-			c.Term = v
-		case fieldProposer:
-			c.Proposer = keys.NodeID(v)
-		case fieldBatch:
-			c.Batch = data
-		case fieldSplitLeft:
-			left, err = DecodeDescriptor(data)
-		case fieldSplitRight:
-			right, err = DecodeDescriptor(data)
-		case fieldChangeDesc:
-			c.ChangeDesc, err = DecodeDescriptor(data)
-		case fieldGCWall:
-			c.GCThreshold.WallNanos = int64(v)
-		case fieldGCLogical:
-			c.GCThreshold.Logical = int32(v)
-		case fieldFreeze:
-			c.Freeze, err = DecodeFreeze(data)
-		case fieldUnfreeze:
-			c.Unfreeze, err = decodeUnfreeze(data)
-		case fieldMerge:
-			c.Merge, err = decodeMerge(data)
-		case fieldDigest:
-			c.Digest = v != 0
-		case fieldLogical:
-			c.LogicalBytes = protowire.DecodeZigZag(v)
-		case fieldSplitWall:
-			high.WallNanos = int64(v)
-		case fieldSplitLogic:
-			high.Logical = int32(v)
-		case fieldSplitLocks:
-			locks = data
-		case fieldOutcome:
-			c.Outcome = data
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
+	if s := cmd.Split; s != nil {
+		left, right, high, locks = &s.Left, &s.Right, s.HighWater, s.Locks
 	}
-	if (left == nil) != (right == nil) {
-		return nil, fmt.Errorf("%w: split with one side", ErrCorrupt)
+	hasLeft := optionalDescriptor(c, 5, &left)
+	hasRight := optionalDescriptor(c, 6, &right)
+	wire.Int(c, 13, &high.WallNanos)
+	wire.Int(c, 14, &high.Logical)
+	wire.Bytes(c, 16, &locks)
+	if hasLeft != hasRight {
+		c.Failf("split with one side")
+	} else if hasLeft {
+		cmd.Split = &SplitTrigger{Left: *left, Right: *right, HighWater: high, Locks: locks}
 	}
-	if left != nil {
-		c.Split = &SplitTrigger{Left: *left, Right: *right, HighWater: high, Locks: locks}
-	}
-	return c, nil
 }
 
+// Encode returns the command's encoding.
+func (cmd *Command) Encode() []byte {
+	return wire.Encode(make([]byte, 0, len(cmd.Batch)+96), cmd.fields)
+}
+
+// fieldEntryCommand is an entry's only field, once for each command.
 const fieldEntryCommand = 1
 
 // NewEntry starts an entry in b.
 func NewEntry(b []byte) []byte { return append(b, Version) }
 
 // EntryVersion is the version that an entry must have to carry the command.
-func (c *Command) EntryVersion() byte {
-	pinned := c.ChangeDesc != nil && c.ChangeDesc.Pinned || c.Split != nil && (c.Split.Left.Pinned || c.Split.Right.Pinned)
-	if c.Freeze != nil || c.Unfreeze != nil || c.Merge != nil || pinned {
+func (cmd *Command) EntryVersion() byte {
+	pinned := cmd.ChangeDesc != nil && cmd.ChangeDesc.Pinned || cmd.Split != nil && (cmd.Split.Left.Pinned || cmd.Split.Right.Pinned)
+	if cmd.Freeze != nil || cmd.Unfreeze != nil || cmd.Merge != nil || pinned {
 		return VersionMerge
 	}
 	return Version
@@ -254,13 +161,11 @@ func RaiseEntry(entry []byte, v byte) { entry[0] = max(entry[0], v) }
 
 // AppendToEntry appends an encoded command to an entry.
 func AppendToEntry(entry, command []byte) []byte {
-	return wire.AppendBytes(entry, fieldEntryCommand, command)
+	return wire.Encode(entry, func(c *wire.Codec) { wire.Bytes(c.Always(), fieldEntryCommand, &command) })
 }
 
 // EntrySize returns by how many bytes AppendToEntry makes an entry longer.
-func EntrySize(command []byte) int {
-	return protowire.SizeTag(fieldEntryCommand) + protowire.SizeBytes(len(command))
-}
+func EntrySize(command []byte) int { return wire.BytesSize(fieldEntryCommand, len(command)) }
 
 // DecodeEntry parses a raft entry into its commands, in order. They share memory with b.
 func DecodeEntry(b []byte) ([]*Command, error) {
@@ -270,18 +175,15 @@ func DecodeEntry(b []byte) ([]*Command, error) {
 	if b[0] < versionNoIssueTime || b[0] > VersionMerge {
 		return nil, fmt.Errorf("raftcmd: entry has version %d, this binary knows up to %d; upgrade this node", b[0], VersionMerge)
 	}
-	noIssueTime := b[0] == versionNoIssueTime
 	var cmds []*Command
-	err := wire.Fields(b[1:], ErrCorrupt, func(num wire.Number, _ uint64, data []byte) error {
-		if num != fieldEntryCommand {
-			return nil
-		}
-		c, err := Decode(data)
-		if err == nil {
-			c.NoIssueTime = noIssueTime
-			cmds = append(cmds, c)
-		}
-		return err
+	err := wire.Decode(b[1:], ErrCorrupt, func(c *wire.Codec) {
+		wire.PointerList(c, fieldEntryCommand, &cmds, wire.NoLimit, (*Command).fields)
 	})
-	return cmds, err
+	if err != nil {
+		return nil, err
+	}
+	for _, cmd := range cmds {
+		cmd.NoIssueTime = b[0] == versionNoIssueTime
+	}
+	return cmds, nil
 }

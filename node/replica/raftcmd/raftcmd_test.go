@@ -21,6 +21,15 @@ func sample() *Command {
 		Merge: &MergeTrigger{Attempt: ID{5}, Merged: right, LeftGeneration: 2, Right: 11, HighWater: hlc.Timestamp{WallNanos: 3, Logical: 1}, DedupLowWater: 77}}
 }
 
+// decode reads one command, as part of an entry.
+func decode(command []byte) (*Command, error) {
+	cmds, err := DecodeEntry(AppendToEntry(NewEntry(nil), command))
+	if err != nil {
+		return nil, err
+	}
+	return cmds[0], nil
+}
+
 // Who knows no merges must not skip one, nor a descriptor whose mark it would lose (S20).
 func TestEntriesOfAMergeAreRefusedByOlderNodes(t *testing.T) {
 	plain := &Command{ChangeDesc: sample().ChangeDesc}
@@ -48,14 +57,14 @@ func TestMalformedMergesAreRefused(t *testing.T) {
 		"a merge with itself":         {Merge: &MergeTrigger{Attempt: ID{1}, Merged: c.Merge.Merged, Right: c.Merge.Merged.RangeID}},
 		"a merge of nothing":          {Merge: &MergeTrigger{Attempt: ID{1}, Merged: c.Merge.Merged}},
 	} {
-		_, err := Decode(bad.Encode())
+		_, err := decode(bad.Encode())
 		require.ErrorIs(t, err, ErrCorrupt, name)
 	}
 }
 
 func TestRoundTrip(t *testing.T) {
 	c := sample()
-	got, err := Decode(c.Encode())
+	got, err := decode(c.Encode())
 	require.NoError(t, err)
 	require.Equal(t, c, got)
 
@@ -92,7 +101,7 @@ func FuzzDecodeEntry(f *testing.F) {
 			return
 		}
 		for _, c := range cmds {
-			again, err := Decode(c.Encode())
+			again, err := decode(c.Encode())
 			require.NoError(t, err)
 			require.Equal(t, c.Encode(), again.Encode())
 		}
