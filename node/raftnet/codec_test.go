@@ -84,7 +84,7 @@ func FuzzRaftMessages(f *testing.F) {
 	f.Add(sampleAppend().encode(nil))
 	f.Add((&voteRequest{term: 9, token: releaseToken{3, 8}}).encode(nil))
 	f.Add(encodeList([][]byte{{1, 2}, nil, {3}}))
-	f.Add(encodeRelease(envelope{rangeID: 3}, 9, true))
+	f.Add((&releaseRequest{envelope: envelope{rangeID: 3}, term: 9, ask: true}).encode(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		var a, a2 appendRequest
 		if a.decode(b) == nil {
@@ -107,7 +107,8 @@ func FuzzRaftMessages(f *testing.F) {
 		_ = new(voteResponse).decode(b)
 		_ = new(timeoutNowRequest).decode(b)
 		_, _ = decodeList(b)
-		_, _, _, _ = decodeRelease(b)
+		_ = new(releaseRequest).decode(b)
+		_ = new(releaseResponse).decode(b)
 		_, _ = peekRange(b)
 		_, _, _ = ParseServerID(raft.ServerID(b))
 	})

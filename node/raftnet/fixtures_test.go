@@ -36,16 +36,8 @@ func TestFixtures(t *testing.T) {
 	checkMessage[voteResponse](f, "voteResponse", nil)
 	checkMessage[timeoutNowRequest](f, "timeoutNowRequest", nil)
 	wiretest.Check(f, "list", func(items *[][]byte) []byte { return encodeList(*items) }, decodeList, [][]byte{{1, 2}, nil, {3}})
-	type release struct {
-		envelope
-		term uint64
-		ask  bool
-	}
-	wiretest.Check(f, "release", func(r *release) []byte { return encodeRelease(r.envelope, r.term, r.ask) },
-		func(b []byte) (r release, err error) {
-			r.envelope, r.term, r.ask, err = decodeRelease(b)
-			return r, err
-		}, wiretest.Samples[release](nil)...)
+	checkMessage[releaseRequest](f, "release", nil)
+	checkMessage[releaseResponse](f, "releaseResponse", nil)
 }
 
 func BenchmarkAppendCodec(b *testing.B) {

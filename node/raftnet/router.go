@@ -13,7 +13,6 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
-	"github.com/atolldb/atoll/node/wire"
 )
 
 // RouterConfig configures a Router.
@@ -342,48 +341,22 @@ func (r *Router) onNudge(_ context.Context, from keys.NodeID, payload []byte) ([
 // not keep the leader from learning of all the others.
 const nudgeWait = 250 * time.Millisecond
 
-// A release message: range, term, and whether it is a question to the holder of a fortification
-// (answered with field 1 = 1 if its lease is over) or the news from it.
-func encodeRelease(e envelope, term uint64, ask bool) []byte {
-	w := wireBuf{}
-	w.envelope(&e)
-	w.u(5, term)
-	w.flag(6, ask)
-	return w.b
-}
-
-func decodeRelease(b []byte) (e envelope, term uint64, ask bool, err error) {
-	err = eachField(b, func(n wire.Number, v uint64, _ []byte) error {
-		switch {
-		case e.field(n, v):
-		case n == 5:
-			term = v
-		case n == 6:
-			ask = v != 0
-		}
-		return nil
-	})
-	return e, term, ask, err
-}
-
 func (r *Router) onRelease(_ context.Context, from keys.NodeID, payload []byte) ([]byte, error) {
-	e, term, ask, err := decodeRelease(payload)
-	if err != nil {
+	var req releaseRequest
+	if err := req.decode(payload); err != nil {
 		return nil, err
 	}
-	t := r.get(e.rangeID)
+	t := r.get(req.rangeID)
 	switch {
-	case !ask:
+	case !req.ask:
 		if t != nil {
-			t.noteReleased(from, term)
+			t.noteReleased(from, req.term)
 		}
 		return nil, nil
 	case t == nil:
-		return nil, rpc.RemoteErrorf(rpc.CodeNoReplica, "raftnet: n%d has no replica of r%d", r.self, e.rangeID)
+		return nil, rpc.RemoteErrorf(rpc.CodeNoReplica, "raftnet: n%d has no replica of r%d", r.self, req.rangeID)
 	}
-	w := wireBuf{}
-	w.flag(1, t.released(term))
-	return w.b, nil
+	return (&releaseResponse{released: t.released(req.term)}).encode(nil), nil
 }
 
 // askRelease asks the holder of the fortification, in the background, whether its lease is over.
@@ -402,19 +375,17 @@ func (r *Router) askRelease(t *RangeTransport) {
 	ok := r.spawn(func() {
 		ctx, cancel := context.WithTimeout(t.ctx, r.cfg.VoteTimeout)
 		defer cancel()
-		out, err := r.cfg.Network.Call(ctx, f.holder, rpc.Control, rpc.MethodRaftRelease, encodeRelease(envelope{rangeID: t.cfg.Range}, f.term, true))
-		released := false
+		req := releaseRequest{envelope: envelope{rangeID: t.cfg.Range}, term: f.term, ask: true}
+		out, err := r.cfg.Network.Call(ctx, f.holder, rpc.Control, rpc.MethodRaftRelease, req.encode(nil))
+		var resp releaseResponse
 		if err == nil {
-			err = eachField(out, func(n wire.Number, v uint64, _ []byte) error {
-				released = released || n == 1 && v != 0
-				return nil
-			})
+			err = resp.decode(out)
 		}
 		var re *rpc.RemoteError
 		if errors.As(err, &re) && re.Code == rpc.CodeNoReplica {
-			released, err = true, nil // it has no such replica: nobody there can lead
+			resp.released, err = true, nil // it has no such replica: nobody there can lead
 		}
-		if err == nil && released {
+		if err == nil && resp.released {
 			t.noteReleased(f.holder, f.term)
 		}
 		t.mu.Lock()

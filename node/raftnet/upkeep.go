@@ -247,6 +247,6 @@ func (t *RangeTransport) noteLeadership(rf *raft.Raft) {
 		return
 	}
 	for _, p := range *t.peers.Load() {
-		t.router.cfg.Network.Notify(p.node, rpc.Control, rpc.MethodRaftRelease, encodeRelease(t.envelopeTo(p), was, false))
+		t.router.cfg.Network.Notify(p.node, rpc.Control, rpc.MethodRaftRelease, (&releaseRequest{envelope: t.envelopeTo(p), term: was}).encode(nil))
 	}
 }
