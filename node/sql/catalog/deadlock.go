@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/wire"
 )
 
 // Deadlocks between schema locks
@@ -102,76 +103,23 @@ func waitKey(node keys.NodeID, id uint64) keys.Key {
 	return binary.BigEndian.AppendUint64(k, id)
 }
 
-func (r *waitRecord) encode() []byte {
-	e := encoder{b: []byte{formatVersion}}
-	e.uint(1, r.ID)
-	e.int(2, r.Since)
-	e.int(3, r.Expiry)
-	e.uint(4, uint64(r.Wants))
-	e.uint(5, r.Version)
-	for _, h := range r.Uses {
-		e.msg(6, func(e *encoder) {
-			e.uint(1, uint64(h.ID))
-			e.uint(2, h.Version)
-			e.bool(3, h.Reads)
-		})
-	}
-	for _, id := range r.Locks {
-		e.msg(7, func(e *encoder) { e.uint(1, uint64(id)) })
-	}
-	if r.Txn != (kv.TxnID{}) {
-		e.str(8, string(r.Txn[:]))
-	}
-	e.bool(9, r.Queues)
-	e.bool(10, r.BesideReaders)
-	return e.b
+func (r *waitRecord) fields(c *wire.Codec) {
+	wire.Int(c, 1, &r.ID)
+	wire.Sint(c, 2, &r.Since)
+	wire.Sint(c, 3, &r.Expiry)
+	wire.Int(c, 4, &r.Wants)
+	wire.Int(c, 5, &r.Version)
+	wire.List(c, 6, &r.Uses, wire.NoLimit, (*held).fields)
+	wire.List(c, 7, &r.Locks, wire.NoLimit, func(id *ID, c *wire.Codec) { wire.Int(c, 1, id) })
+	wire.Fixed(c, 8, r.Txn[:])
+	wire.Bool(c, 9, &r.Queues)
+	wire.Bool(c, 10, &r.BesideReaders)
 }
 
+func (r *waitRecord) encode() []byte { return recordFormat.Encode(r.fields) }
+
 func decodeWait(b []byte) (r waitRecord, err error) {
-	if b, err = versioned(b, "schema wait"); err != nil {
-		return r, err
-	}
-	err = fields(b, func(f field) error {
-		switch f.num {
-		case 1:
-			r.ID = f.v
-		case 2:
-			r.Since = f.int()
-		case 3:
-			r.Expiry = f.int()
-		case 4:
-			r.Wants = ID(f.v)
-		case 5:
-			r.Version = f.v
-		case 6, 7:
-			var h held
-			if err := fields(f.b, func(f field) error {
-				switch f.num {
-				case 1:
-					h.ID = ID(f.v)
-				case 2:
-					h.Version = f.v
-				case 3:
-					h.Reads = f.bool()
-				}
-				return nil
-			}); err != nil {
-				return err
-			}
-			if f.num == 6 {
-				r.Uses = append(r.Uses, h)
-			} else {
-				r.Locks = append(r.Locks, h.ID)
-			}
-		case 8:
-			copy(r.Txn[:], f.b)
-		case 9:
-			r.Queues = f.bool()
-		case 10:
-			r.BesideReaders = f.bool()
-		}
-		return nil
-	})
+	err = decodeRecord(b, "schema wait", r.fields)
 	return r, err
 }
 

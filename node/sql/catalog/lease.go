@@ -6,6 +6,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/wire"
 )
 
 // How schema versions are kept apart (SAFETY S27)
@@ -66,60 +67,26 @@ func nodeLeaseSpan(node keys.NodeID) keys.Span {
 	return keys.Span{Key: p, EndKey: p.PrefixEnd()}
 }
 
-func (r *leaseRecord) encode() []byte {
-	e := encoder{b: []byte{formatVersion}}
-	e.uint(1, uint64(r.Node))
-	e.uint(2, r.Session)
-	e.int(3, r.Expiry.WallNanos)
-	e.int(4, int64(r.Expiry.Logical))
-	e.int(5, r.Seen.WallNanos)
-	e.int(6, int64(r.Seen.Logical))
-	for _, h := range r.Held {
-		e.msg(7, func(e *encoder) {
-			e.uint(1, uint64(h.ID))
-			e.uint(2, h.Version)
-			e.bool(3, h.Reads)
-		})
-	}
-	return e.b
+func (r *leaseRecord) fields(c *wire.Codec) {
+	wire.Int(c, 1, &r.Node)
+	wire.Int(c, 2, &r.Session)
+	wire.Sint(c, 3, &r.Expiry.WallNanos)
+	wire.Sint(c, 4, &r.Expiry.Logical)
+	wire.Sint(c, 5, &r.Seen.WallNanos)
+	wire.Sint(c, 6, &r.Seen.Logical)
+	wire.List(c, 7, &r.Held, wire.NoLimit, (*held).fields)
 }
 
+func (h *held) fields(c *wire.Codec) {
+	wire.Int(c, 1, &h.ID)
+	wire.Int(c, 2, &h.Version)
+	wire.Bool(c, 3, &h.Reads)
+}
+
+func (r *leaseRecord) encode() []byte { return recordFormat.Encode(r.fields) }
+
 func decodeLease(b []byte) (r leaseRecord, err error) {
-	if b, err = versioned(b, "schema lease"); err != nil {
-		return r, err
-	}
-	err = fields(b, func(f field) error {
-		switch f.num {
-		case 1:
-			r.Node = keys.NodeID(f.v)
-		case 2:
-			r.Session = f.v
-		case 3:
-			r.Expiry.WallNanos = f.int()
-		case 4:
-			r.Expiry.Logical = int32(f.int())
-		case 5:
-			r.Seen.WallNanos = f.int()
-		case 6:
-			r.Seen.Logical = int32(f.int())
-		case 7:
-			var h held
-			err := fields(f.b, func(f field) error {
-				switch f.num {
-				case 1:
-					h.ID = ID(f.v)
-				case 2:
-					h.Version = f.v
-				case 3:
-					h.Reads = f.v != 0
-				}
-				return nil
-			})
-			r.Held = append(r.Held, h)
-			return err
-		}
-		return nil
-	})
+	err = decodeRecord(b, "schema lease", r.fields)
 	return r, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/wire"
 )
 
 var settingsKey = append(keys.TablePrefix(bootstrapTable), "settings"...)
@@ -74,23 +75,16 @@ func (c *Collection) ChangeClusterSettings(ctx context.Context, change func([]st
 	return c.t.Put(ctx, settingsKey, encodeSettings(list), c.condition(settingsKey, r))
 }
 
-func encodeSettings(list []string) []byte {
-	e := encoder{b: []byte{formatVersion}}
-	e.strs(1, list)
-	return e.b
+func settingsFields(list *[]string) func(*wire.Codec) {
+	return func(c *wire.Codec) { wire.Repeated(c, 1, list, wire.NoLimit, wire.String) }
 }
+
+func encodeSettings(list []string) []byte { return recordFormat.Encode(settingsFields(&list)) }
 
 func decodeSettings(b []byte) (list []string, err error) {
 	if b == nil {
 		return nil, nil
 	}
-	if b, err = versioned(b, "cluster settings"); err != nil {
-		return nil, err
-	}
-	return list, fields(b, func(f field) error {
-		if f.num == 1 {
-			list = append(list, string(f.b))
-		}
-		return nil
-	})
+	err = decodeRecord(b, "cluster settings", settingsFields(&list))
+	return list, err
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
-	"google.golang.org/protobuf/encoding/protowire"
+	"github.com/atolldb/atoll/node/wire"
 )
 
 // Class separates name spaces: names are unique within class, database and schema.
@@ -43,37 +43,17 @@ func (n Name) key() keys.Key {
 	return append(k, n.Name...)
 }
 
-func (e Entry) encode() []byte {
-	enc := encoder{b: []byte{formatVersion}}
-	enc.uint(1, uint64(e.Kind))
-	enc.uint(2, uint64(e.ID))
-	enc.uint(3, uint64(e.Table))
-	return enc.b
+func (e *Entry) fields(c *wire.Codec) {
+	wire.Int(c, 1, &e.Kind)
+	wire.Int(c, 2, &e.ID)
+	wire.Int(c, 3, &e.Table)
 }
+
+func (e Entry) encode() []byte { return recordFormat.Encode(e.fields) }
 
 func decodeEntry(b []byte) (e Entry, err error) {
-	if b, err = versioned(b, "namespace entry"); err != nil {
-		return e, err
-	}
-	return e, fields(b, func(f field) error {
-		switch f.num {
-		case 1:
-			e.Kind = Kind(f.v)
-		case 2:
-			e.ID = ID(f.v)
-		case 3:
-			e.Table = ID(f.v)
-		}
-		return nil
-	})
-}
-
-// versioned strips the leading format version.
-func versioned(b []byte, what string) ([]byte, error) {
-	if len(b) == 0 || b[0] != formatVersion {
-		return nil, fmt.Errorf("catalog: %s % x has another format than %d: this node is older than the data, or the data is damaged", what, b, formatVersion)
-	}
-	return b[1:], nil
+	err = decodeRecord(b, "namespace entry", e.fields)
+	return e, err
 }
 
 func descriptorKey(id ID) keys.Key {
@@ -130,56 +110,43 @@ func statisticsKey(id ID) keys.Key {
 	return binary.BigEndian.AppendUint32(keys.TablePrefix(statisticsTable), uint32(id))
 }
 
-func (s *Statistics) encode() []byte {
-	e := encoder{b: []byte{formatVersion}}
-	e.int(1, s.Rows)
-	e.int(2, s.Bytes)
-	e.int(3, s.At.WallNanos)
+func (s *Statistics) fields(c *wire.Codec) {
+	wire.Sint(c, 1, &s.Rows)
+	wire.Sint(c, 2, &s.Bytes)
+	wire.Sint(c, 3, &s.At.WallNanos)
+	var list []distinctValues
 	for id := ColumnID(1); int(id) <= MaxColumns && len(s.Distinct) > 0; id++ {
 		if n, ok := s.Distinct[id]; ok {
-			e.msg(4, func(e *encoder) {
-				e.uint(1, uint64(id))
-				e.int(2, n)
-			})
+			list = append(list, distinctValues{uint64(id), n})
 		}
 	}
-	return e.b
+	if wire.List(c, 4, &list, wire.NoLimit, (*distinctValues).fields) {
+		s.Distinct = map[ColumnID]int64{}
+		for _, d := range list {
+			s.Distinct[ColumnID(min(d.column, uint64(RowIDColumn)))] = d.count
+		}
+	}
 }
 
+// distinctValues is an entry of Statistics.Distinct.
+type distinctValues struct {
+	column uint64
+	count  int64
+}
+
+func (d *distinctValues) fields(c *wire.Codec) {
+	wire.Int(c, 1, &d.column)
+	wire.Sint(c, 2, &d.count)
+}
+
+func (s *Statistics) encode() []byte { return recordFormat.Encode(s.fields) }
+
 func decodeStatistics(b []byte) (*Statistics, error) {
-	b, err := versioned(b, "statistics")
-	if err != nil {
+	s := &Statistics{}
+	if err := decodeRecord(b, "statistics", s.fields); err != nil {
 		return nil, err
 	}
-	s := &Statistics{}
-	return s, fields(b, func(f field) error {
-		switch f.num {
-		case 1:
-			s.Rows = f.int()
-		case 2:
-			s.Bytes = f.int()
-		case 3:
-			s.At.WallNanos = f.int()
-		case 4:
-			var id ColumnID
-			var n int64
-			err := fields(f.b, func(f field) error {
-				switch f.num {
-				case 1:
-					id = ColumnID(min(f.v, uint64(RowIDColumn)))
-				case 2:
-					n = f.int()
-				}
-				return nil
-			})
-			if s.Distinct == nil {
-				s.Distinct = map[ColumnID]int64{}
-			}
-			s.Distinct[id] = n
-			return err
-		}
-		return nil
-	})
+	return s, nil
 }
 
 // Comment addressing: PostgreSQL's classoid of the catalog that the object is in.
@@ -227,31 +194,13 @@ func decodeComment(k keys.Key, v []byte) (Comment, error) {
 // change is a row of the change log: what one committed transaction changed.
 type change struct{ ids []ID }
 
-func (c change) encode() []byte {
-	e := encoder{b: []byte{formatVersion}}
-	var in []byte
-	for _, id := range c.ids {
-		in = protowire.AppendVarint(in, uint64(id))
-	}
-	e.b = protowire.AppendTag(e.b, 1, protowire.BytesType)
-	e.b = protowire.AppendBytes(e.b, in)
-	return e.b
-}
+func (ch *change) fields(c *wire.Codec) { wire.Packed(c.Always(), 1, &ch.ids) }
 
-func decodeChange(b []byte) (c change, err error) {
-	if b, err = versioned(b, "schema change"); err != nil {
-		return c, err
-	}
-	return c, fields(b, func(f field) error {
-		if f.num != 1 {
-			return nil
-		}
-		ids, err := f.uint32s()
-		for _, id := range ids {
-			c.ids = append(c.ids, ID(id))
-		}
-		return err
-	})
+func (ch change) encode() []byte { return recordFormat.Encode(ch.fields) }
+
+func decodeChange(b []byte) (ch change, err error) {
+	err = decodeRecord(b, "schema change", ch.fields)
+	return ch, err
 }
 
 var generationKey = append(keys.TablePrefix(changeTable), "generation"...)

@@ -46,18 +46,11 @@ func decodeWork(k keys.Key, v []byte) (table, index ID, l SchemaLock, err error)
 		return 0, 0, l, fmt.Errorf("catalog: key %s of an unfinished schema change has %d bytes, not %d", k, len(k), p+8)
 	}
 	table, index = ID(binary.BigEndian.Uint32(k[p:])), ID(binary.BigEndian.Uint32(k[p+4:]))
-	b, err := versioned(v, "unfinished schema change")
-	if err != nil {
-		return 0, 0, l, err
-	}
-	return table, index, l, fields(b, func(f field) error { l.field(f); return nil })
+	err = decodeRecord(v, "unfinished schema change", l.fields)
+	return table, index, l, err
 }
 
-func (l *SchemaLock) record() []byte {
-	e := encoder{b: []byte{formatVersion}}
-	l.encode(&e)
-	return e.b
-}
+func (l *SchemaLock) record() []byte { return recordFormat.Encode(l.fields) }
 
 // begin registers a piece of work of this node and returns its SchemaLock.Holder.
 func (m *Manager) begin() uint64 {
