@@ -53,7 +53,9 @@ func (p *Plan) validate() error {
 	return errors.Join(errs...)
 }
 
-func (p *Plan) equal(o *Plan) bool { return bytes.Equal(p.append(nil), o.append(nil)) }
+func (p *Plan) equal(o *Plan) bool {
+	return bytes.Equal(format.Encode(p.fields), format.Encode(o.fields))
+}
 
 func (p *Plan) member(id keys.NodeID) (NodeInfo, bool) {
 	if id < 1 || int(id) > len(p.Members) {

@@ -25,45 +25,32 @@ func (v versions) reads() clusterversion.Range {
 	return clusterversion.Range{Min: orBaseline(v.Reads.Min), Max: orBaseline(v.Reads.Max)}
 }
 
-const (
-	versionsMin wire.Number = iota + 1
-	versionsMax
-	versionsActive
-	versionsRequired
-	versionsHeld
-)
-
-func (v versions) encode() []byte {
-	b := wire.AppendUint([]byte{wireVersion}, versionsMin, uint64(v.Reads.Min))
-	b = wire.AppendUint(b, versionsMax, uint64(v.Reads.Max))
-	b = wire.AppendUint(b, versionsActive, uint64(v.Active))
-	b = wire.AppendUint(b, versionsRequired, uint64(v.Required))
-	if v.Held {
-		b = wire.AppendUint(b, versionsHeld, 1)
-	}
-	return b
+func (v *versions) fields(c *wire.Codec) {
+	versionField(c, 1, &v.Reads.Min)
+	versionField(c, 2, &v.Reads.Max)
+	versionField(c, 3, &v.Active)
+	versionField(c, 4, &v.Required)
+	wire.Bool(c, 5, &v.Held)
 }
 
+func (v versions) encode() []byte { return format.Encode(v.fields) }
+
 func decodeVersions(b []byte) (v versions, err error) {
-	if b, err = body(b); err != nil {
-		return v, err
-	}
-	err = wire.Fields(b, ErrCorrupt, func(num wire.Number, n uint64, _ []byte) error {
-		switch num {
-		case versionsMin:
-			v.Reads.Min = toVersion(n)
-		case versionsMax:
-			v.Reads.Max = toVersion(n)
-		case versionsActive:
-			v.Active = toVersion(n)
-		case versionsRequired:
-			v.Required = toVersion(n)
-		case versionsHeld:
-			v.Held = n != 0
-		}
-		return nil
-	})
+	err = format.Decode(b, v.fields)
 	return v, err
+}
+
+// versionsField declares versions within another message, unless they are zero.
+func versionsField(c *wire.Codec, n wire.Number, v *versions) {
+	if c.Decoding() || *v != (versions{}) {
+		recordField(c, n, v.fields)
+	}
+}
+
+func versionField(c *wire.Codec, n wire.Number, v *clusterversion.Version) {
+	if u := uint64(*v); wire.Int(c, n, &u) {
+		*v = toVersion(u)
+	}
 }
 
 // toVersion never turns a number that is too large into a small version.
@@ -71,25 +58,25 @@ func toVersion(n uint64) clusterversion.Version {
 	return clusterversion.Version(min(n, math.MaxUint32))
 }
 
-// joinVersions is the field of a request to join that has the node's versions. The other fields are
-// those of its NodeInfo, which must never use this number. The directory does not keep the versions:
-// older nodes would drop them, and then never agree with newer ones on its digest.
-const joinVersions wire.Number = 63
+// joinRequest is a node's NodeInfo with one more field for its versions. The directory does not keep the
+// versions: older nodes would drop them, and then never agree with newer ones on its digest.
+type joinRequest struct {
+	info     NodeInfo
+	versions versions
+}
+
+func (j *joinRequest) fields(c *wire.Codec) {
+	j.info.fields(c)
+	recordField(c, 63, j.versions.fields)
+}
 
 func encodeJoin(info NodeInfo, reads clusterversion.Range) []byte {
-	return wire.AppendBytes(info.Encode(), joinVersions, versions{Reads: reads}.encode())
+	j := joinRequest{info, versions{Reads: reads}}
+	return format.Encode(j.fields)
 }
 
 func decodeJoin(b []byte) (NodeInfo, clusterversion.Range, error) {
-	var v versions
-	info, err := DecodeNodeInfo(b)
-	if err == nil {
-		err = wire.Fields(b[1:], ErrCorrupt, func(num wire.Number, _ uint64, data []byte) (err error) {
-			if num == joinVersions {
-				v, err = decodeVersions(data)
-			}
-			return err
-		})
-	}
-	return info, v.reads(), err
+	var j joinRequest
+	err := format.Decode(b, j.fields)
+	return j.info, j.versions.reads(), err
 }

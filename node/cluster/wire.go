@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,12 +11,13 @@ import (
 	"github.com/atolldb/atoll/node/wire"
 )
 
-// wireVersion is the first byte of every record and message of this package; the rest is in
-// protobuf wire format, unknown fields are skipped.
+// wireVersion is the first byte of every record and message of this package.
 const wireVersion = 1
 
 // ErrCorrupt marks bytes from disk or network that are no record or message.
 var ErrCorrupt = errors.New("cluster: corrupt encoding")
+
+var format = wire.Format{Version: wireVersion, Corrupt: ErrCorrupt}
 
 // maxNodes bounds a plan's members and a directory.
 const maxNodes = 4096
@@ -77,91 +79,42 @@ func (n *NodeInfo) AttributeList() []string {
 	return strings.Split(n.Attributes, ",")
 }
 
-func (n *NodeInfo) append(b []byte) []byte {
-	b = wire.AppendUint(b, 1, uint64(n.ID))
-	b = wire.AppendUint(b, 2, uint64(n.Version))
-	b = wire.AppendString(b, 3, n.Addr)
-	b = wire.AppendString(b, 4, n.SQLAddr)
-	b = wire.AppendString(b, 5, n.HTTPAddr)
-	b = wire.AppendString(b, 6, n.Region)
-	b = wire.AppendString(b, 7, n.Zone)
-	b = wire.AppendUint(b, 8, uint64(n.State))
-	b = wire.AppendString(b, 9, n.Attributes)
-	if n.Lost {
-		b = wire.AppendUint(b, 10, 1)
-	}
-	b = wire.AppendUint(b, 11, uint64(n.Claim))
-	return wire.AppendString(b, 12, n.Joined)
+func (n *NodeInfo) fields(c *wire.Codec) {
+	wire.Int(c, 1, &n.ID)
+	wire.Int(c, 2, &n.Version)
+	wire.String(c, 3, &n.Addr)
+	wire.String(c, 4, &n.SQLAddr)
+	wire.String(c, 5, &n.HTTPAddr)
+	wire.String(c, 6, &n.Region)
+	wire.String(c, 7, &n.Zone)
+	wire.Int(c, 8, &n.State)
+	wire.String(c, 9, &n.Attributes)
+	wire.Bool(c, 10, &n.Lost)
+	wire.Int(c, 11, &n.Claim)
+	wire.String(c, 12, &n.Joined)
 }
 
 // Encode returns the entry as the directory's system key holds it.
-func (n *NodeInfo) Encode() []byte { return n.append([]byte{wireVersion}) }
+func (n *NodeInfo) Encode() []byte { return format.Encode(n.fields) }
 
 // DecodeNodeInfo parses what Encode wrote.
-func DecodeNodeInfo(b []byte) (NodeInfo, error) {
-	b, err := body(b)
-	if err != nil {
-		return NodeInfo{}, err
-	}
-	return nodeInfo(b)
-}
-
-func nodeInfo(b []byte) (NodeInfo, error) {
-	var n NodeInfo
-	err := wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) error {
-		switch num {
-		case 1:
-			n.ID = keys.NodeID(v)
-		case 2:
-			n.Version = int64(v)
-		case 3:
-			n.Addr = string(data)
-		case 4:
-			n.SQLAddr = string(data)
-		case 5:
-			n.HTTPAddr = string(data)
-		case 6:
-			n.Region = string(data)
-		case 7:
-			n.Zone = string(data)
-		case 8:
-			n.State = NodeState(v)
-		case 9:
-			n.Attributes = string(data)
-		case 10:
-			n.Lost = v != 0
-		case 11:
-			n.Claim = int64(v)
-		case 12:
-			n.Joined = string(data)
-		}
-		return nil
-	})
+func DecodeNodeInfo(b []byte) (n NodeInfo, err error) {
+	err = format.Decode(b, n.fields)
 	return n, err
 }
 
-func (id Identity) encode() []byte {
-	b := wire.AppendString([]byte{wireVersion}, 1, id.ClusterID)
-	return wire.AppendUint(b, 2, uint64(id.Node))
+func (id *Identity) fields(c *wire.Codec) {
+	wire.String(c, 1, &id.ClusterID)
+	wire.Int(c, 2, &id.Node)
+	if id.ClusterID == "" || id.Node <= 0 {
+		c.Failf("identity %+v", *id)
+	}
 }
 
-func decodeIdentity(b []byte) (Identity, error) {
-	var id Identity
-	b, err := body(b)
-	if err == nil {
-		err = wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) error {
-			switch num {
-			case 1:
-				id.ClusterID = string(data)
-			case 2:
-				id.Node = keys.NodeID(v)
-			}
-			return nil
-		})
-	}
-	if err == nil && (id.ClusterID == "" || id.Node <= 0) {
-		err = fmt.Errorf("%w: identity %+v", ErrCorrupt, id)
-	}
+func (id Identity) encode() []byte { return format.Encode(id.fields) }
+
+func decodeIdentity(b []byte) (id Identity, err error) {
+	err = format.Decode(b, id.fields)
 	return id, err
 }
 
@@ -177,44 +130,17 @@ type Plan struct {
 	ClusterVersion clusterversion.Version
 }
 
-func (p *Plan) append(b []byte) []byte {
-	b = wire.AppendString(b, 1, p.ClusterID)
-	b = wire.AppendUint(b, 2, uint64(p.CreatedAt))
-	for i := range p.Members {
-		b = wire.AppendBytes(b, 3, p.Members[i].append(nil))
-	}
-	b = wire.AppendString(b, 4, p.Verifier)
-	return wire.AppendUint(b, 5, uint64(p.ClusterVersion))
-}
-
-func decodePlan(b []byte) (Plan, error) {
-	var p Plan
-	err := wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) error {
-		switch num {
-		case 1:
-			p.ClusterID = string(data)
-		case 2:
-			p.CreatedAt = int64(v)
-		case 3:
-			n, err := nodeInfo(data)
-			if err != nil {
-				return err
-			}
-			if len(p.Members) == maxNodes {
-				return fmt.Errorf("%w: more than %d members", ErrCorrupt, maxNodes)
-			}
-			p.Members = append(p.Members, n)
-		case 4:
-			p.Verifier = string(data)
-		case 5:
-			p.ClusterVersion = toVersion(v)
+func (p *Plan) fields(c *wire.Codec) {
+	wire.String(c, 1, &p.ClusterID)
+	wire.Int(c, 2, &p.CreatedAt)
+	wire.List(c, 3, &p.Members, maxNodes, (*NodeInfo).fields)
+	wire.String(c, 4, &p.Verifier)
+	versionField(c, 5, &p.ClusterVersion)
+	if c.Decoding() {
+		if err := p.validate(); err != nil {
+			c.Failf("%w", err)
 		}
-		return nil
-	})
-	if err == nil {
-		err = p.validate()
 	}
-	return p, err
 }
 
 // proposal is a plan with the receiver's place in it; also the record of its acceptance.
@@ -223,31 +149,19 @@ type proposal struct {
 	Self keys.NodeID
 }
 
-func (p *proposal) encode() []byte {
-	b := wire.AppendBytes([]byte{wireVersion}, 1, p.Plan.append(nil))
-	return wire.AppendUint(b, 2, uint64(p.Self))
+func (p *proposal) fields(c *wire.Codec) {
+	wire.Message(c, 1, p.Plan.fields)
+	wire.Int(c, 2, &p.Self)
+	if _, ok := p.Plan.member(p.Self); !ok {
+		c.Failf("plan without member %d", p.Self)
+	}
 }
+
+func (p *proposal) encode() []byte { return format.Encode(p.fields) }
 
 func decodeProposal(b []byte) (*proposal, error) {
 	p := &proposal{}
-	b, err := body(b)
-	if err == nil {
-		err = wire.Fields(b, ErrCorrupt, func(num wire.Number, v uint64, data []byte) (err error) {
-			switch num {
-			case 1:
-				p.Plan, err = decodePlan(data)
-			case 2:
-				p.Self = keys.NodeID(v)
-			}
-			return err
-		})
-	}
-	if err == nil {
-		if _, ok := p.Plan.member(p.Self); !ok {
-			err = fmt.Errorf("%w: plan without member %d", ErrCorrupt, p.Self)
-		}
-	}
-	return p, err
+	return p, format.Decode(b, p.fields)
 }
 
 // status is a node's answer to init's question.
@@ -258,43 +172,22 @@ type status struct {
 	Versions versions
 }
 
-func (s *status) encode() []byte {
-	b := wire.AppendBytes([]byte{wireVersion}, 1, s.Info.append(nil))
-	if s.Identity != nil {
-		b = wire.AppendBytes(b, 2, s.Identity.encode())
+func (s *status) fields(c *wire.Codec) {
+	wire.Message(c, 1, s.Info.fields)
+	if c.Decoding() || s.Identity != nil {
+		if id := cmp.Or(s.Identity, new(Identity)); recordField(c, 2, id.fields) {
+			s.Identity = id
+		}
 	}
-	if s.Plan != nil {
-		b = wire.AppendBytes(b, 3, s.Plan.append(nil))
-	}
-	if s.Versions != (versions{}) {
-		b = wire.AppendBytes(b, 4, s.Versions.encode())
-	}
-	return b
+	wire.Optional(c, 3, &s.Plan, (*Plan).fields)
+	versionsField(c, 4, &s.Versions)
 }
+
+func (s *status) encode() []byte { return format.Encode(s.fields) }
 
 func decodeStatus(b []byte) (*status, error) {
 	s := &status{}
-	b, err := body(b)
-	if err == nil {
-		err = wire.Fields(b, ErrCorrupt, func(num wire.Number, _ uint64, data []byte) (err error) {
-			switch num {
-			case 1:
-				s.Info, err = nodeInfo(data)
-			case 2:
-				var id Identity
-				id, err = decodeIdentity(data)
-				s.Identity = &id
-			case 3:
-				var p Plan
-				p, err = decodePlan(data)
-				s.Plan = &p
-			case 4:
-				s.Versions, err = decodeVersions(data)
-			}
-			return err
-		})
-	}
-	return s, err
+	return s, format.Decode(b, s.fields)
 }
 
 // admission is the answer to a node that joins.
@@ -304,66 +197,46 @@ type admission struct {
 	Versions  versions
 }
 
-func (a *admission) encode() []byte {
-	b := wire.AppendBytes([]byte{wireVersion}, 1, a.Identity.encode())
-	for i := range a.Directory {
-		b = wire.AppendBytes(b, 2, a.Directory[i].append(nil))
+func (a *admission) fields(c *wire.Codec) {
+	if !recordField(c, 1, a.Identity.fields) {
+		c.Failf("admission without identity")
 	}
-	if a.Versions != (versions{}) {
-		b = wire.AppendBytes(b, 3, a.Versions.encode())
-	}
-	return b
+	wire.ListUpTo(c, 2, &a.Directory, maxNodes, (*NodeInfo).fields)
+	versionsField(c, 3, &a.Versions)
 }
+
+func (a *admission) encode() []byte { return format.Encode(a.fields) }
 
 func decodeAdmission(b []byte) (*admission, error) {
 	a := &admission{}
-	b, err := body(b)
-	if err == nil {
-		err = wire.Fields(b, ErrCorrupt, func(num wire.Number, _ uint64, data []byte) (err error) {
-			switch num {
-			case 1:
-				a.Identity, err = decodeIdentity(data)
-			case 2:
-				var n NodeInfo
-				if n, err = nodeInfo(data); err == nil && len(a.Directory) < maxNodes {
-					a.Directory = append(a.Directory, n)
-				}
-			case 3:
-				a.Versions, err = decodeVersions(data)
-			}
-			return err
-		})
-	}
-	if err == nil && a.Identity.Node <= 0 {
-		err = fmt.Errorf("%w: admission without identity", ErrCorrupt)
-	}
-	return a, err
+	return a, format.Decode(b, a.fields)
 }
 
-func encodeInfos(infos []NodeInfo) []byte {
-	b := []byte{wireVersion}
-	for i := range infos {
-		b = wire.AppendBytes(b, 1, infos[i].append(nil))
-	}
-	return b
+func infosFields(infos *[]NodeInfo) func(*wire.Codec) {
+	return func(c *wire.Codec) { wire.List(c, 1, infos, maxNodes, (*NodeInfo).fields) }
 }
+
+func encodeInfos(infos []NodeInfo) []byte { return format.Encode(infosFields(&infos)) }
 
 func decodeInfos(b []byte) (infos []NodeInfo, err error) {
-	if b, err = body(b); err != nil {
-		return nil, err
-	}
-	err = wire.Fields(b, ErrCorrupt, func(num wire.Number, _ uint64, data []byte) error {
-		if num != 1 {
-			return nil
-		}
-		n, err := nodeInfo(data)
-		if err == nil && len(infos) == maxNodes {
-			err = fmt.Errorf("%w: more than %d nodes", ErrCorrupt, maxNodes)
-		}
-		infos = append(infos, n)
-		return err
-	})
+	err = format.Decode(b, infosFields(&infos))
 	return infos, err
+}
+
+// recordField declares a nested record, which has a version byte of its own.
+func recordField(c *wire.Codec, n wire.Number, fields func(*wire.Codec)) bool {
+	var b []byte
+	if !c.Decoding() {
+		b = format.Encode(fields)
+	}
+	if !wire.Bytes(c, n, &b) {
+		return false
+	}
+	err := format.Decode(b, fields)
+	if err != nil {
+		c.Failf("field %d: %w", n, err)
+	}
+	return err == nil
 }
 
 // body strips the version.

@@ -139,60 +139,26 @@ const (
 
 var handshakeMagic = [4]byte{'A', 'T', 'O', 'L'}
 
-func appendHello(b []byte, h *hello) []byte {
-	u := func(n wire.Number, v uint64) { b = wire.AppendUint(b, n, v) }
-	s := func(n wire.Number, v string) { b = wire.AppendString(b, n, v) }
-	u(1, h.minProto)
-	u(2, h.maxProto)
-	s(3, h.id.ClusterID)
-	u(4, uint64(h.id.Node))
-	u(5, h.id.Boot)
-	u(6, h.nonce)
-	u(7, uint64(h.class))
-	u(8, uint64(h.target))
-	if h.anonymous {
-		u(9, 1)
-	}
-	u(10, h.reject)
-	s(11, h.message)
-	u(12, h.seenBoot)
-	s(14, h.id.Runs)
-	return b
+func (h *hello) fields(c *wire.Codec) {
+	wire.Int(c, 1, &h.minProto)
+	wire.Int(c, 2, &h.maxProto)
+	wire.String(c, 3, &h.id.ClusterID)
+	wire.Int(c, 4, &h.id.Node)
+	wire.Int(c, 5, &h.id.Boot)
+	wire.Int(c, 6, &h.nonce)
+	wire.Int(c, 7, &h.class)
+	wire.Int(c, 8, &h.target)
+	wire.Bool(c, 9, &h.anonymous)
+	wire.Int(c, 10, &h.reject)
+	wire.String(c, 11, &h.message)
+	wire.Int(c, 12, &h.seenBoot)
+	wire.String(c, 14, &h.id.Runs)
 }
 
-func decodeHello(b []byte) (hello, error) {
-	var h hello
-	err := wire.Fields(b, errDamaged, func(n wire.Number, v uint64, s []byte) error {
-		switch n {
-		case 1:
-			h.minProto = v
-		case 2:
-			h.maxProto = v
-		case 3:
-			h.id.ClusterID = string(s)
-		case 4:
-			h.id.Node = keys.NodeID(v)
-		case 5:
-			h.id.Boot = v
-		case 6:
-			h.nonce = v
-		case 7:
-			h.class = Class(v)
-		case 8:
-			h.target = keys.NodeID(v)
-		case 9:
-			h.anonymous = v != 0
-		case 10:
-			h.reject = v
-		case 11:
-			h.message = string(s)
-		case 12:
-			h.seenBoot = v
-		case 14:
-			h.id.Runs = string(s)
-		}
-		return nil
-	})
+func appendHello(b []byte, h *hello) []byte { return wire.Encode(b, h.fields) }
+
+func decodeHello(b []byte) (h hello, err error) {
+	err = wire.Decode(b, errDamaged, h.fields)
 	return h, err
 }
 
