@@ -47,27 +47,18 @@ type Event struct {
 // maxText bounds What and Cause, in bytes.
 const maxText = 400
 
-// version is the first byte of an encoded event; the rest is in protobuf wire format, unknown fields
-// are skipped.
-const version = 1
+var format = wire.Format{Version: 1, Corrupt: ErrCorrupt}
 
-const (
-	fieldKind wire.Number = iota + 1
-	fieldRange
-	fieldOther
-	fieldWhat
-	fieldCause
-)
+func (e *Event) fields(c *wire.Codec) {
+	wire.Clipped(c, 1, &e.Kind, maxText)
+	wire.Int(c, 2, &e.RangeID)
+	wire.Int(c, 3, &e.Other)
+	wire.Clipped(c, 4, &e.What, maxText)
+	wire.Clipped(c, 5, &e.Cause, maxText)
+}
 
 // Encode returns the event without Node and At, which its key has.
-func (e *Event) Encode() []byte {
-	text := func(s string) string { return s[:min(len(s), maxText)] }
-	b := wire.AppendString([]byte{version}, fieldKind, text(string(e.Kind)))
-	b = wire.AppendUint(b, fieldRange, uint64(e.RangeID))
-	b = wire.AppendUint(b, fieldOther, uint64(e.Other))
-	b = wire.AppendString(b, fieldWhat, text(e.What))
-	return wire.AppendString(b, fieldCause, text(e.Cause))
-}
+func (e *Event) Encode() []byte { return format.Encode(e.fields) }
 
 // ErrCorrupt marks bytes that are no event.
 var ErrCorrupt = errors.New("events: corrupt encoding")
@@ -78,24 +69,8 @@ func Decode(key keys.Key, b []byte) (Event, error) {
 	if err != nil {
 		return e, err
 	}
-	if b, err = wire.Body(b, version, ErrCorrupt); err != nil {
-		return e, err
-	}
-	return e, wire.Fields(b, ErrCorrupt, func(n wire.Number, v uint64, data []byte) error {
-		switch n {
-		case fieldKind:
-			e.Kind = Kind(data)
-		case fieldRange:
-			e.RangeID = keys.RangeID(v)
-		case fieldOther:
-			e.Other = keys.NodeID(v)
-		case fieldWhat:
-			e.What = string(data)
-		case fieldCause:
-			e.Cause = string(data)
-		}
-		return nil
-	})
+	err = format.Decode(b, e.fields)
+	return e, err
 }
 
 // keyOf is event/<node, 4 bytes><nanoseconds, 8 bytes>: a node's events lie together, oldest first.

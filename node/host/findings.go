@@ -3,26 +3,11 @@ package host
 import (
 	"context"
 	"errors"
-	"fmt"
-	"time"
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/store/rebalance"
 	"github.com/atolldb/atoll/node/wire"
-)
-
-// findingsVersion is the first byte of encoded findings; the rest is in protobuf wire format: one
-// message per finding in field 1, unknown fields are skipped.
-const findingsVersion = 1
-
-const findingsField wire.Number = 1
-
-const (
-	findingFieldRange wire.Number = iota + 1
-	findingFieldSince             // nanoseconds since 1970
-	findingFieldStuck             // 1: nothing can be done now
-	findingFieldReason
 )
 
 const (
@@ -33,61 +18,40 @@ const (
 // ErrCorruptFindings marks bytes that are no findings.
 var ErrCorruptFindings = errors.New("host: corrupt encoding of findings")
 
-func encodeFindings(all []rebalance.Finding) []byte {
-	b := []byte{findingsVersion}
-	for _, f := range all[:min(len(all), maxFindings)] {
-		m := wire.AppendUint(nil, findingFieldRange, uint64(f.Range))
-		m = wire.AppendUint(m, findingFieldSince, uint64(f.Since.UnixNano()))
-		if f.Stuck {
-			m = wire.AppendUint(m, findingFieldStuck, 1)
-		}
-		m = wire.AppendString(m, findingFieldReason, f.Reason[:min(len(f.Reason), maxReason)])
-		b = wire.AppendBytes(b, findingsField, m)
+var findingsFormat = listFormat[rebalance.Finding]{wire.Format{Version: 1, Corrupt: ErrCorruptFindings}, maxFindings, findingFields}
+
+func findingFields(f *rebalance.Finding, c *wire.Codec) {
+	wire.Int(c, 1, &f.Range)
+	wire.Time(c, 2, &f.Since)
+	wire.Bool(c, 3, &f.Stuck)
+	wire.Clipped(c, 4, &f.Reason, maxReason)
+	if f.Range <= 0 || len(f.Reason) > maxReason {
+		c.Failf("range %d, a reason of %d bytes (at most %d)", f.Range, len(f.Reason), maxReason)
 	}
-	return b
 }
 
-func decodeFindings(b []byte) ([]rebalance.Finding, error) {
-	return decodeList(b, findingsVersion, findingsField, maxFindings, ErrCorruptFindings, decodeFinding)
+func encodeFindings(all []rebalance.Finding) []byte        { return findingsFormat.encode(all) }
+func decodeFindings(b []byte) ([]rebalance.Finding, error) { return findingsFormat.decode(b) }
+
+// listFormat describes a message that is one list. The sender cuts it at limit elements.
+type listFormat[T any] struct {
+	format wire.Format
+	limit  int
+	elem   func(*T, *wire.Codec)
 }
 
-// decodeList reads messages that stand one after the other in a field, behind a version byte.
-func decodeList[T any](b []byte, version byte, field wire.Number, most int, corrupt error, one func([]byte) (T, error)) (out []T, err error) {
-	if b, err = wire.Body(b, version, corrupt); err != nil {
-		return nil, err
-	}
-	err = wire.Fields(b, corrupt, func(n wire.Number, _ uint64, data []byte) error {
-		if n != field {
-			return nil
-		}
-		if len(out) == most {
-			return fmt.Errorf("%w: more than %d", corrupt, most)
-		}
-		v, err := one(data)
-		out = append(out, v)
-		return err
-	})
-	return out, err
+func (f listFormat[T]) fields(list *[]T) func(*wire.Codec) {
+	return func(c *wire.Codec) { wire.List(c, 1, list, f.limit, f.elem) }
 }
 
-func decodeFinding(b []byte) (f rebalance.Finding, err error) {
-	err = wire.Fields(b, ErrCorruptFindings, func(n wire.Number, v uint64, data []byte) error {
-		switch n {
-		case findingFieldRange:
-			f.Range = keys.RangeID(v)
-		case findingFieldSince:
-			f.Since = time.Unix(0, int64(v))
-		case findingFieldStuck:
-			f.Stuck = v != 0
-		case findingFieldReason:
-			f.Reason = string(data)
-		}
-		return nil
-	})
-	if err == nil && (f.Range <= 0 || len(f.Reason) > maxReason) {
-		err = fmt.Errorf("%w: range %d, a reason of %d bytes (at most %d)", ErrCorruptFindings, f.Range, len(f.Reason), maxReason)
-	}
-	return f, err
+func (f listFormat[T]) encode(list []T) []byte {
+	list = list[:min(len(list), f.limit)]
+	return f.format.Encode(f.fields(&list))
+}
+
+func (f listFormat[T]) decode(b []byte) (list []T, err error) {
+	err = f.format.Decode(b, f.fields(&list))
+	return list, err
 }
 
 func (n *Node) onFindings(context.Context, keys.NodeID, []byte) ([]byte, error) {

@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/store/rebalance"
-	"github.com/atolldb/atoll/node/wire"
 )
 
 func TestFindingsOnTheWire(t *testing.T) {
@@ -25,7 +24,7 @@ func TestFindingsOnTheWire(t *testing.T) {
 
 	_, err = decodeFindings([]byte{2})
 	require.ErrorIs(t, err, ErrCorruptFindings)
-	_, err = decodeFindings(wire.AppendBytes([]byte{findingsVersion}, findingsField, nil))
+	_, err = decodeFindings(encodeFindings([]rebalance.Finding{{}}))
 	require.ErrorContains(t, err, "range 0")
 	got, err = decodeFindings(append(encodeFindings(want), 0x78, 1)) // a field of tomorrow
 	require.NoError(t, err)

@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/store"
-	"github.com/atolldb/atoll/node/wire"
 )
 
 func TestCopiesEncoding(t *testing.T) {
@@ -18,7 +17,7 @@ func TestCopiesEncoding(t *testing.T) {
 	require.Equal(t, 30*time.Second, want[0].Left(time.Unix(15, 6)))
 	require.Zero(t, want[1].Left(time.Unix(15, 0)), "nothing was sent: nobody knows")
 
-	for _, bad := range [][]byte{nil, {9}, encodeCopies(want)[:5], encodeCopies([]store.Copy{{Range: 1, To: 1, Sent: 5, Total: 4}}), wire.AppendBytes([]byte{copiesVersion}, copiesField, nil)} {
+	for _, bad := range [][]byte{nil, {9}, encodeCopies(want)[:5], encodeCopies([]store.Copy{{Range: 1, To: 1, Sent: 5, Total: 4}}), encodeCopies([]store.Copy{{}})} {
 		_, err := decodeCopies(bad)
 		require.ErrorIs(t, err, ErrCorruptCopies)
 	}

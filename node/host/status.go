@@ -3,12 +3,9 @@ package host
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"sync"
 	"time"
-
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
@@ -26,57 +23,30 @@ type Status struct {
 	Problem string
 }
 
-// statusVersion is the first byte of an encoded Status; the rest is in protobuf wire format, unknown
-// fields are skipped.
-const statusVersion = 1
-
-const (
-	statusFieldVersion wire.Number = iota + 1
-	statusFieldBoot
-	statusFieldStarted // nanoseconds since 1970
-	statusFieldFree
-	statusFieldProblem
-)
+var statusFormat = wire.Format{Version: 1, Corrupt: ErrCorruptStatus}
 
 // ErrCorruptStatus marks bytes that are no status.
 var ErrCorruptStatus = errors.New("host: corrupt encoding of a node's status")
 
 const maxVersion = 100
 
-func (s *Status) encode() []byte {
-	b := wire.AppendString([]byte{statusVersion}, statusFieldVersion, s.Version[:min(len(s.Version), maxVersion)])
-	b = wire.AppendUint(b, statusFieldBoot, s.Boot)
-	b = wire.AppendUint(b, statusFieldStarted, uint64(s.Started.UnixNano()))
-	b = wire.AppendUint(b, statusFieldFree, protowire.EncodeZigZag(s.DiskFree))
-	return wire.AppendString(b, statusFieldProblem, s.Problem[:min(len(s.Problem), maxReason)])
+func (s *Status) fields(c *wire.Codec) {
+	if wire.Clipped(c, 1, &s.Version, maxVersion) && len(s.Version) > maxVersion {
+		c.Failf("a version of %d bytes, at most %d", len(s.Version), maxVersion)
+	}
+	wire.Int(c, 2, &s.Boot)
+	wire.Time(c, 3, &s.Started)
+	wire.Sint(c, 4, &s.DiskFree)
+	if wire.Clipped(c, 5, &s.Problem, maxReason) {
+		s.Problem = s.Problem[:min(len(s.Problem), maxReason)]
+	}
 }
 
+func (s *Status) encode() []byte { return statusFormat.Encode(s.fields) }
+
 func decodeStatus(b []byte) (s Status, err error) {
-	if b, err = wire.Body(b, statusVersion, ErrCorruptStatus); err != nil {
-		return s, err
-	}
-	err = wire.Fields(b, ErrCorruptStatus, func(n wire.Number, v uint64, data []byte) error {
-		switch n {
-		case statusFieldVersion:
-			s.Version = string(data)
-		case statusFieldBoot:
-			s.Boot = v
-		case statusFieldStarted:
-			s.Started = time.Unix(0, int64(v))
-		case statusFieldFree:
-			s.DiskFree = protowire.DecodeZigZag(v)
-		case statusFieldProblem:
-			s.Problem = string(data[:min(len(data), maxReason)])
-		}
-		return nil
-	})
-	if err != nil {
-		return s, err
-	}
-	if len(s.Version) > maxVersion {
-		return s, fmt.Errorf("%w: a version of %d bytes, at most %d", ErrCorruptStatus, len(s.Version), maxVersion)
-	}
-	return s, nil
+	err = statusFormat.Decode(b, s.fields)
+	return s, err
 }
 
 // status is this node's own.

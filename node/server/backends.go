@@ -4,14 +4,12 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
-	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/pgwire"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -33,7 +31,7 @@ const signalWait = 2 * time.Second
 // serveBackends answers other nodes about this node's sessions.
 func serveBackends(n *host.Node, e *session.Engine, pg *pgwire.Server) {
 	n.Net.Handle(rpc.MethodSQLStatus, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
-		return encodeWaits(encodeSessions(e.Sessions()), lockWaits(n)), nil
+		return encodeSessions(e.Sessions(), lockWaits(n)), nil
 	})
 	n.Net.Handle(rpc.MethodSQLCancel, func(_ context.Context, _ keys.NodeID, b []byte) ([]byte, error) {
 		s, err := decodeSignal(b)
@@ -82,155 +80,88 @@ func (b backends) send(ctx context.Context, s signal) ([]byte, error) {
 	return b.n.Net.Call(ctx, keys.NodeID(frontend.NodeOf(s.pid)), rpc.Control, rpc.MethodSQLCancel, encodeSignal(s))
 }
 
-// sessionsVersion is the first byte of encoded sessions and signals; the rest is in protobuf wire
-// format, unknown fields are skipped.
-const sessionsVersion = 1
-
-const (
-	sessionsField wire.Number = iota + 1
-	waitsField
-)
-
-const (
-	sessionFieldPID wire.Number = iota + 1
-	sessionFieldDatabase
-	sessionFieldUser
-	sessionFieldApplication
-	sessionFieldClient
-	sessionFieldState
-	sessionFieldQuery
-	sessionFieldBackendStart // this and those below: nanoseconds since 1970, or missing
-	sessionFieldTxnStart
-	sessionFieldQueryStart
-	sessionFieldStateChange
-	sessionFieldTxn
-	sessionFieldHolds // the object and the version, 8 bytes each
-	sessionFieldWants // the same, and the time
-	sessionFieldDatabaseID
-	sessionFieldUserID
-	sessionFieldWantsMode  // follows sessionFieldWants
-	sessionFieldWantsReads // the same
-	sessionFieldHoldMode   // this and those below follow the sessionFieldHolds that they belong to
-	sessionFieldHoldReads
-	sessionFieldHoldSerial
-	sessionFieldSending
-)
-
 var errCorruptSessions = errors.New("server: corrupt encoding of sessions")
 
-func encodeSessions(all []catalog.SessionInfo) []byte {
-	b := []byte{sessionsVersion}
-	for i := range all[:min(len(all), maxSessions)] {
-		s := &all[i]
-		m := wire.AppendUint(nil, sessionFieldPID, uint64(s.PID))
-		for n, v := range sessionTexts(s) {
-			m = wire.AppendString(m, sessionFieldDatabase+wire.Number(n), *v)
-		}
-		for n, v := range sessionTimes(s) {
-			if !v.IsZero() {
-				m = wire.AppendUint(m, sessionFieldBackendStart+wire.Number(n), uint64(v.UnixNano()))
-			}
-		}
-		m = wire.AppendUint(m, sessionFieldDatabaseID, uint64(s.DatabaseID))
-		m = wire.AppendUint(m, sessionFieldUserID, uint64(s.UserID))
-		if s.Txn != (kv.TxnID{}) {
-			m = wire.AppendBytes(m, sessionFieldTxn, s.Txn[:])
-		}
-		for _, h := range s.Holds {
-			m = wire.AppendBytes(m, sessionFieldHolds, encodeHold(h))
-			m = wire.AppendString(m, sessionFieldHoldMode, h.Mode)
-			m = wire.AppendUint(m, sessionFieldHoldSerial, h.Serial)
-			if h.Reads {
-				m = wire.AppendUint(m, sessionFieldHoldReads, 1)
-			}
-		}
-		if w := s.Wants; w != nil {
-			m = wire.AppendBytes(m, sessionFieldWants, binary.BigEndian.AppendUint64(encodeHold(w.Hold), uint64(w.Since.UnixNano())))
-			m = wire.AppendString(m, sessionFieldWantsMode, w.Mode)
-			if w.Reads {
-				m = wire.AppendUint(m, sessionFieldWantsReads, 1)
-			}
-		}
-		if s.Sending {
-			m = wire.AppendUint(m, sessionFieldSending, 1)
-		}
-		b = wire.AppendBytes(b, sessionsField, m)
-	}
-	return b
+// sessionsFormat is the format of sessions and signals.
+var sessionsFormat = wire.Format{Version: 1, Corrupt: errCorruptSessions}
+
+// activity is what a node tells of its sessions.
+type activity struct {
+	sessions []catalog.SessionInfo
+	waits    []catalog.LockWait
 }
 
-func decodeSessions(b []byte) (out []catalog.SessionInfo, waits []catalog.LockWait, err error) {
-	if b, err = wire.Body(b, sessionsVersion, errCorruptSessions); err != nil {
-		return nil, nil, err
-	}
-	err = wire.Fields(b, errCorruptSessions, func(n wire.Number, _ uint64, data []byte) error {
-		if n == waitsField && len(waits) < maxWaits {
-			w, err := decodeWait(data)
-			waits = append(waits, w)
-			return err
-		}
-		if n != sessionsField {
-			return nil
-		}
-		if len(out) == maxSessions {
-			return fmt.Errorf("%w: more than %d", errCorruptSessions, maxSessions)
-		}
-		var s catalog.SessionInfo
-		texts, times := sessionTexts(&s), sessionTimes(&s)
-		err := wire.Fields(data, errCorruptSessions, func(n wire.Number, v uint64, data []byte) error {
-			switch {
-			case n == sessionFieldPID:
-				s.PID = int32(v)
-			case n >= sessionFieldDatabase && n <= sessionFieldQuery:
-				*texts[n-sessionFieldDatabase] = string(data)
-			case n >= sessionFieldBackendStart && n <= sessionFieldStateChange:
-				*times[n-sessionFieldBackendStart] = time.Unix(0, int64(v))
-			case n == sessionFieldDatabaseID:
-				s.DatabaseID = catalog.ID(v)
-			case n == sessionFieldUserID:
-				s.UserID = catalog.ID(v)
-			case n == sessionFieldTxn:
-				copy(s.Txn[:], data)
-			case n == sessionFieldHolds && len(data) == 16:
-				s.Holds = append(s.Holds, decodeHold(data))
-			case n == sessionFieldWants && len(data) == 24:
-				s.Wants = &catalog.Want{Hold: decodeHold(data), Since: time.Unix(0, int64(binary.BigEndian.Uint64(data[16:])))}
-			case n == sessionFieldWantsMode && s.Wants != nil:
-				s.Wants.Mode = string(data)
-			case n == sessionFieldWantsReads && s.Wants != nil:
-				s.Wants.Reads = v != 0
-			case n == sessionFieldHoldMode && len(s.Holds) > 0:
-				s.Holds[len(s.Holds)-1].Mode = string(data)
-			case n == sessionFieldHoldReads && len(s.Holds) > 0:
-				s.Holds[len(s.Holds)-1].Reads = v != 0
-			case n == sessionFieldHoldSerial && len(s.Holds) > 0:
-				s.Holds[len(s.Holds)-1].Serial = v
-			case n == sessionFieldSending:
-				s.Sending = v != 0
-			}
-			return nil
-		})
-		out = append(out, s)
-		return err
-	})
-	return out, waits, err
+func (a *activity) fields(c *wire.Codec) {
+	wire.List(c, 1, &a.sessions, maxSessions, sessionFields)
+	wire.ListUpTo(c, 2, &a.waits, maxWaits, waitFields)
 }
 
+func encodeSessions(all []catalog.SessionInfo, waits []catalog.LockWait) []byte {
+	a := activity{all[:min(len(all), maxSessions)], waits}
+	return sessionsFormat.Encode(a.fields)
+}
+
+func decodeSessions(b []byte) ([]catalog.SessionInfo, []catalog.LockWait, error) {
+	var a activity
+	err := sessionsFormat.Decode(b, a.fields)
+	return a.sessions, a.waits, err
+}
+
+func sessionFields(s *catalog.SessionInfo, c *wire.Codec) {
+	wire.Int(c, 1, &s.PID)
+	wire.String(c, 2, &s.Database)
+	wire.String(c, 3, &s.User)
+	wire.String(c, 4, &s.Application)
+	wire.String(c, 5, &s.Client)
+	wire.String(c, 6, &s.State)
+	wire.String(c, 7, &s.Query)
+	wire.Time(c, 8, &s.BackendStart)
+	wire.Time(c, 9, &s.TxnStart)
+	wire.Time(c, 10, &s.QueryStart)
+	wire.Time(c, 11, &s.StateChange)
+	wire.Int(c, 15, &s.DatabaseID)
+	wire.Int(c, 16, &s.UserID)
+	wire.Fixed(c, 12, s.Txn[:])
+	wire.Runs(c, holdField, &s.Holds, holdFields)
+	wantFields(s, c)
+	wire.Bool(c, 22, &s.Sending)
+}
+
+// holdField starts each hold. The fields of holds and of the want share the numbers of their session.
+const holdField = 13
+
+func holdFields(h *catalog.Hold, c *wire.Codec) {
+	if b := encodeHold(*h); wire.Fixed(c.Always(), holdField, b) {
+		*h = decodeHold(b)
+	}
+	wire.String(c, 19, &h.Mode)
+	wire.Int(c, 21, &h.Serial)
+	wire.Bool(c, 20, &h.Reads)
+}
+
+func wantFields(s *catalog.SessionInfo, c *wire.Codec) {
+	var w catalog.Want
+	if s.Wants != nil {
+		w = *s.Wants
+	} else if !c.Decoding() {
+		return
+	}
+	b := binary.BigEndian.AppendUint64(encodeHold(w.Hold), uint64(w.Since.UnixNano()))
+	if wire.Fixed(c.Always(), 14, b) {
+		w = catalog.Want{Hold: decodeHold(b), Since: time.Unix(0, int64(binary.BigEndian.Uint64(b[16:])))}
+		s.Wants = &w
+	}
+	wire.String(c, 17, &w.Mode)
+	wire.Bool(c, 18, &w.Reads)
+}
+
+// encodeHold returns the object and the version, 8 bytes each.
 func encodeHold(h catalog.Hold) []byte {
 	return binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, uint64(h.ID)), h.Version)
 }
 
 func decodeHold(b []byte) catalog.Hold {
 	return catalog.Hold{ID: catalog.ID(binary.BigEndian.Uint64(b)), Version: binary.BigEndian.Uint64(b[8:])}
-}
-
-// sessionTexts and sessionTimes are a session's fields in the order of their numbers.
-func sessionTexts(s *catalog.SessionInfo) [6]*string {
-	return [6]*string{&s.Database, &s.User, &s.Application, &s.Client, &s.State, &s.Query}
-}
-
-func sessionTimes(s *catalog.SessionInfo) [4]*time.Time {
-	return [4]*time.Time{&s.BackendStart, &s.TxnStart, &s.QueryStart, &s.StateChange}
 }
 
 // signal asks a node to cancel a session's statement, or to end the session.
@@ -243,40 +174,18 @@ type signal struct {
 	secret   uint32
 }
 
-const (
-	signalFieldPID wire.Number = iota + 1
-	signalFieldTerminate
-	signalFieldUser
-	signalFieldSecret // a cancel request
-)
-
-func encodeSignal(s signal) []byte {
-	b := wire.AppendUint([]byte{sessionsVersion}, signalFieldPID, uint64(s.pid))
-	if s.terminate {
-		b = wire.AppendUint(b, signalFieldTerminate, 1)
+func (s *signal) fields(c *wire.Codec) {
+	wire.Int(c, 1, &s.pid)
+	wire.Bool(c, 2, &s.terminate)
+	if (s.byClient || c.Decoding()) && wire.Int(c, 4, &s.secret) {
+		s.byClient = true
 	}
-	if s.byClient {
-		b = wire.AppendUint(b, signalFieldSecret, uint64(s.secret))
-	}
-	return wire.AppendString(b, signalFieldUser, s.user)
+	wire.String(c, 3, &s.user)
 }
 
+func encodeSignal(s signal) []byte { return sessionsFormat.Encode(s.fields) }
+
 func decodeSignal(b []byte) (s signal, err error) {
-	if b, err = wire.Body(b, sessionsVersion, errCorruptSessions); err != nil {
-		return s, err
-	}
-	err = wire.Fields(b, errCorruptSessions, func(n wire.Number, v uint64, data []byte) error {
-		switch n {
-		case signalFieldPID:
-			s.pid = int32(v)
-		case signalFieldTerminate:
-			s.terminate = v != 0
-		case signalFieldUser:
-			s.user = string(data)
-		case signalFieldSecret:
-			s.byClient, s.secret = true, uint32(v)
-		}
-		return nil
-	})
+	err = sessionsFormat.Decode(b, s.fields)
 	return s, err
 }

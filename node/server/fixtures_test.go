@@ -13,7 +13,7 @@ func TestFixtures(t *testing.T) {
 		sessions []catalog.SessionInfo
 		waits    []catalog.LockWait
 	}
-	wiretest.Check(f, "sessions", func(a *answer) []byte { return encodeWaits(encodeSessions(a.sessions), a.waits) },
+	wiretest.Check(f, "sessions", func(a *answer) []byte { return encodeSessions(a.sessions, a.waits) },
 		func(b []byte) (a answer, err error) {
 			a.sessions, a.waits, err = decodeSessions(b)
 			return a, err

@@ -625,12 +625,12 @@ func TestBackends(t *testing.T) {
 // FuzzDecodeSessions: what another node sends is an error or sessions, never a panic.
 func FuzzDecodeSessions(f *testing.F) {
 	now := time.Unix(1, 2)
-	f.Add(encodeSessions([]catalog.SessionInfo{{PID: 1, Database: "d", User: "u", Query: "select 1", BackendStart: now, StateChange: now}}))
-	f.Add(encodeWaits(encodeSessions([]catalog.SessionInfo{{PID: 1, Txn: kv.TxnID{1}}}), []catalog.LockWait{{Txn: kv.TxnID{2}, Table: 3, Since: now, BlockedBy: []kv.TxnID{{1}}}}))
+	f.Add(encodeSessions([]catalog.SessionInfo{{PID: 1, Database: "d", User: "u", Query: "select 1", BackendStart: now, StateChange: now}}, nil))
+	f.Add(encodeSessions([]catalog.SessionInfo{{PID: 1, Txn: kv.TxnID{1}}}, []catalog.LockWait{{Txn: kv.TxnID{2}, Table: 3, Since: now, BlockedBy: []kv.TxnID{{1}}}}))
 	f.Add(encodeSignal(signal{pid: 1, terminate: true, user: "u"}))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if all, waits, err := decodeSessions(b); err == nil {
-			again, waitsAgain, err := decodeSessions(encodeWaits(encodeSessions(all), waits))
+			again, waitsAgain, err := decodeSessions(encodeSessions(all, waits))
 			require.NoError(t, err)
 			require.Len(t, again, len(all))
 			require.Len(t, waitsAgain, len(waits))

@@ -1,8 +1,6 @@
 package server
 
 import (
-	"time"
-
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -24,43 +22,11 @@ func lockWaits(n *host.Node) (out []catalog.LockWait) {
 	return out
 }
 
-const (
-	waitFieldTxn wire.Number = iota + 1
-	waitFieldTable
-	waitFieldSince // nanoseconds since 1970
-	waitFieldBlockedBy
-)
-
-// encodeWaits appends waits to encoded sessions.
-func encodeWaits(b []byte, waits []catalog.LockWait) []byte {
-	for i := range waits {
-		w := &waits[i]
-		m := wire.AppendBytes(nil, waitFieldTxn, w.Txn[:])
-		m = wire.AppendUint(m, waitFieldTable, uint64(w.Table))
-		m = wire.AppendUint(m, waitFieldSince, uint64(w.Since.UnixNano()))
-		for _, id := range w.BlockedBy {
-			m = wire.AppendBytes(m, waitFieldBlockedBy, id[:])
-		}
-		b = wire.AppendBytes(b, waitsField, m)
-	}
-	return b
-}
-
-func decodeWait(b []byte) (w catalog.LockWait, err error) {
-	err = wire.Fields(b, errCorruptSessions, func(n wire.Number, v uint64, data []byte) error {
-		var id kv.TxnID
-		copy(id[:], data)
-		switch n {
-		case waitFieldTxn:
-			w.Txn = id
-		case waitFieldTable:
-			w.Table = catalog.ID(v)
-		case waitFieldSince:
-			w.Since = time.Unix(0, int64(v))
-		case waitFieldBlockedBy:
-			w.BlockedBy = append(w.BlockedBy, id)
-		}
-		return nil
+func waitFields(w *catalog.LockWait, c *wire.Codec) {
+	wire.Fixed(c.Always(), 1, w.Txn[:])
+	wire.Int(c, 2, &w.Table)
+	wire.Time(c, 3, &w.Since)
+	wire.Repeated(c, 4, &w.BlockedBy, wire.NoLimit, func(c *wire.Codec, n wire.Number, id *kv.TxnID) bool {
+		return wire.Fixed(c, n, id[:])
 	})
-	return w, err
 }
