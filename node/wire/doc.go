@@ -31,7 +31,8 @@
 //     lock table, the pairs of a snapshot, and command IDs with their outcomes.
 //   - Pushed-down programs (sql/exec/pushdown) are trees of operations, not records.
 //
-// A replica's applied state, the counters of package cluster, and the store's status and small messages
-// are a version byte and values at fixed positions. Old nodes and stores have these bytes, so they stay.
-// Use this package for anything new. Placement policies and recovery files are JSON, for people to read.
+// A replica's applied state, the counters of package cluster, the store's small messages and the first
+// format of its status are a version byte and values at fixed positions. Old nodes and stores have these
+// bytes, so they stay. Use this package for anything new. Placement policies and recovery files are JSON,
+// for people to read.
 package wire

@@ -122,31 +122,36 @@ func (st *Status) encode(active clusterversion.Version) []byte {
 	if active < clusterversion.NumberedStatus {
 		return st.encodePositional()
 	}
-	b := wire.AppendUint([]byte{statusNumbered}, 1, uint64(st.Oldest.WallNanos))
-	b = wire.AppendUint(b, 2, uint64(st.Oldest.Logical))
-	b = wire.AppendUint(b, 3, uint64(st.Replicas))
-	b = wire.AppendUint(b, 4, uint64(st.Leases))
-	b = wire.AppendUint(b, 5, uint64(st.Receiving))
-	b = wire.AppendUint(b, 6, uint64(st.DiskUsed))
-	b = wire.AppendUint(b, 7, uint64(st.DiskFree))
-	b = wire.AppendUint(b, 8, math.Float64bits(st.CPU))
-	return wire.AppendUint(b, 9, math.Float64bits(st.Cores))
+	return numberedFormat.Encode(st.fields)
+}
+
+var numberedFormat = wire.Format{Version: statusNumbered, Corrupt: errCorruptStatus}
+
+func (st *Status) fields(c *wire.Codec) {
+	replicas, leases, receiving := uint32(st.Replicas), uint32(st.Leases), uint32(st.Receiving)
+	used, free := uint64(st.DiskUsed), uint64(st.DiskFree)
+	cpu, cores := math.Float64bits(st.CPU), math.Float64bits(st.Cores)
+	wire.Int(c, 1, &st.Oldest.WallNanos)
+	wire.Int(c, 2, &st.Oldest.Logical)
+	wire.Int(c, 3, &replicas)
+	wire.Int(c, 4, &leases)
+	wire.Int(c, 5, &receiving)
+	wire.Int(c, 6, &used)
+	wire.Int(c, 7, &free)
+	wire.Int(c, 8, &cpu)
+	wire.Int(c, 9, &cores)
+	if c.Decoding() {
+		st.Replicas, st.Leases, st.Receiving = int(replicas), int(leases), int(receiving)
+		st.setDisk(used, free)
+		st.setCPU(cpu, cores)
+	}
 }
 
 func decodeNumbered(b []byte) Status {
-	var v [10]uint64
-	if wire.Fields(b[1:], errCorruptStatus, func(n wire.Number, u uint64, _ []byte) error {
-		if int(n) < len(v) {
-			v[n] = u
-		}
-		return nil
-	}) != nil {
+	st := Status{said: true, counted: true}
+	if numberedFormat.Decode(b, st.fields) != nil {
 		return Status{}
 	}
-	st := Status{said: true, counted: true, Oldest: hlc.Timestamp{WallNanos: int64(v[1]), Logical: int32(v[2])},
-		Replicas: int(uint32(v[3])), Leases: int(uint32(v[4])), Receiving: int(uint32(v[5]))}
-	st.setDisk(v[6], v[7])
-	st.setCPU(v[8], v[9])
 	return st
 }
 
