@@ -92,6 +92,15 @@ func TestOnlyStorageImportsPebble(t *testing.T) {
 	}
 }
 
+// TestOnlyWireImportsProtowire keeps one codec, in which each field number is declared once.
+func TestOnlyWireImportsProtowire(t *testing.T) {
+	for pkg, deps := range imports(t, "{{.ImportPath}} {{join .Imports \" \"}}") {
+		if slices.Contains(deps, "google.golang.org/protobuf/encoding/protowire") && pkg != module+"node/wire" {
+			t.Errorf("%s imports protowire: declare its fields with node/wire instead", pkg)
+		}
+	}
+}
+
 // TestNoCatchAllPackages keeps packages named by what they mean.
 func TestNoCatchAllPackages(t *testing.T) {
 	for pkg := range imports(t, "{{.ImportPath}} {{join .Imports \" \"}}") {
