@@ -241,7 +241,7 @@ func sortedKeys[V any](m map[string]V) []string {
 
 // parse reads a configuration value as Pulumi hands it over: JSON for what has structure, plain
 // text otherwise.
-func (d *decoder) parse(key, text string, structured bool) any {
+func (d *decoder) parse(text string, structured bool) any {
 	if !structured {
 		return text
 	}

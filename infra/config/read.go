@@ -75,7 +75,7 @@ func Read(values map[string]string, files Files) (*Spec, error) {
 			unknown = append(unknown, k)
 			continue
 		}
-		top.m[k] = d.parse(k, text, structured)
+		top.m[k] = d.parse(text, structured)
 	}
 	slices.Sort(unknown)
 	for _, k := range unknown {

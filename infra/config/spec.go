@@ -88,8 +88,8 @@ type Storage struct {
 	Keep bool
 }
 
-// Certificates: a higher Rotation makes new node certificates, a higher CARotation a new CA,
-// which is trusted beside the one before it until DropOldCA.
+// Certificates says when they are renewed. A higher Rotation makes new node certificates, a higher
+// CARotation a new CA, which is trusted beside the one before it until DropOldCA.
 type Certificates struct {
 	Rotation, CARotation int
 	DropOldCA            bool

@@ -315,7 +315,7 @@ func (k *Cluster) startMachine(ctx context.Context, s *state, m machine) error {
 			}
 		}()
 	}
-	p, err := k.l.start(s.Config, m, files)
+	p, err := k.l.start(m, files)
 	if err != nil {
 		return err
 	}
@@ -437,7 +437,7 @@ func (k *Cluster) Load(ctx context.Context, path string) error {
 			errs = append(errs, fmt.Errorf("node %s is paused: localkube fault heal %s, then load again", n.Name, n.Zone))
 			continue
 		}
-		if _, err := run(ctx, "", k.inside(p, "ctr", "-n", "k8s.io", "images", "import", nodeImages+"/"+name)...); err != nil {
+		if err := run(ctx, "", k.inside(p, "ctr", "-n", "k8s.io", "images", "import", nodeImages+"/"+name)...); err != nil {
 			errs = append(errs, fmt.Errorf("node %s: %w", n.Name, err))
 			continue
 		}

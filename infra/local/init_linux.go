@@ -276,7 +276,7 @@ func (b *rootBuilder) bindReadOnly(host, path string) {
 // which is when the node's last process has ended.
 func (b *rootBuilder) mountDisk(ctx context.Context, file, path string) {
 	if b.err == nil {
-		_, b.err = run(ctx, "", "mount", "-o", "loop,noatime,noinit_itable", file, b.root+path)
+		b.err = run(ctx, "", "mount", "-o", "loop,noatime,noinit_itable", file, b.root+path)
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 
 // start begins a machine: it runs this program once more as `localkube machine ROLE NAME FOLDER`, in
 // new namespaces, and returns when that process is there. files go to it as descriptors 3 and up.
-func (l layout) start(c Config, m machine, files []*os.File) (process, error) {
+func (l layout) start(m machine, files []*os.File) (process, error) {
 	cg, err := hostControlGroups()
 	if err != nil {
 		return process{}, err
@@ -44,7 +44,7 @@ func (l layout) start(c Config, m machine, files []*os.File) (process, error) {
 	if err := cmd.Start(); err != nil {
 		return process{}, fmt.Errorf("%s: %w", m.name, err)
 	}
-	go cmd.Wait() // should we outlive it, it must not stay as a zombie
+	go func() { _ = cmd.Wait() }() // should we outlive it, it must not stay as a zombie
 	p, err := identify(cmd.Process.Pid)
 	if err != nil {
 		return process{}, fmt.Errorf("%s ended at once: %w; see %s", m.name, err, l.machineLog(m.name))
@@ -162,7 +162,7 @@ func (l layout) makeDisk(ctx context.Context, name string, mib int) error {
 	mkfs, _ := findTool("mkfs.ext4")
 	// No blocks reserved for root: a full disk is full for everybody. Few inodes and no eager
 	// initialisation keep the file small.
-	if _, err := run(ctx, "", mkfs, "-q", "-F", "-m", "0", "-i", "65536", "-E", "lazy_itable_init=1,nodiscard", part); err != nil {
+	if err := run(ctx, "", mkfs, "-q", "-F", "-m", "0", "-i", "65536", "-E", "lazy_itable_init=1,nodiscard", part); err != nil {
 		return fmt.Errorf("disk of %s: %w", name, err)
 	}
 	return os.Rename(part, path)

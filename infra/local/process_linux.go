@@ -114,16 +114,16 @@ func waitFor(ctx context.Context, every time.Duration, check func() error) error
 }
 
 // run runs a program to its end; its output is part of the error.
-func run(ctx context.Context, stdin string, args ...string) (string, error) {
+func run(ctx context.Context, stdin string, args ...string) error {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	if stdin != "" {
 		cmd.Stdin = strings.NewReader(stdin)
 	}
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		return string(out), fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, tail(string(out), 800))
+		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, tail(string(out), 800))
 	}
-	return string(out), nil
+	return nil
 }
 
 // tail returns the last n bytes of s, from the start of a line if it can.

@@ -111,15 +111,15 @@ func checkKernel(ctx context.Context) error {
 	}
 	modprobe(ctx, "br_netfilter") // built in or a module; its absence shows below
 	ns := fmt.Sprintf("atoll-probe-%d", os.Getpid())
-	if _, err := run(ctx, "", "ip", "netns", "add", ns); err != nil {
+	if err := run(ctx, "", "ip", "netns", "add", ns); err != nil {
 		return errors.Join(append(errs, fmt.Errorf("kernel: network namespaces (CONFIG_NET_NS): %w", err))...)
 	}
-	defer run(context.WithoutCancel(ctx), "", "ip", "netns", "del", ns)
+	defer func() { _ = run(context.WithoutCancel(ctx), "", "ip", "netns", "del", ns) }()
 	for _, p := range []struct{ what, stdin string }{
 		{"bridges (CONFIG_BRIDGE)", "link add br0 type bridge\n"},
 		{"veth pairs (CONFIG_VETH)", "link add v0 type veth peer name v1\n"},
 	} {
-		if _, err := run(ctx, p.stdin, "ip", "-n", ns, "-batch", "-"); err != nil {
+		if err := run(ctx, p.stdin, "ip", "-n", ns, "-batch", "-"); err != nil {
 			errs = append(errs, fmt.Errorf("kernel: %s: %w", p.what, err))
 		}
 	}
@@ -128,7 +128,7 @@ func checkKernel(ctx context.Context) error {
 		{"nftables with address translation (CONFIG_NFT_NAT, CONFIG_NFT_MASQ)", "table ip p { chain c { type nat hook postrouting priority 0; masquerade; }; }\n"},
 		{"nftables with connection tracking and fib (CONFIG_NFT_CT, CONFIG_NFT_FIB_IPV4)", "table ip q { chain c { type filter hook input priority 0; ct state new fib daddr type local accept; }; }\n"},
 	} {
-		if _, err := run(ctx, p.rules, "nsenter", "--net=/run/netns/"+ns, "nft", "-f", "-"); err != nil {
+		if err := run(ctx, p.rules, "nsenter", "--net=/run/netns/"+ns, "nft", "-f", "-"); err != nil {
 			errs = append(errs, fmt.Errorf("kernel: %s: %w", p.what, err))
 		}
 	}
@@ -139,7 +139,7 @@ func checkKernel(ctx context.Context) error {
 }
 
 func modprobe(ctx context.Context, module string) bool {
-	_, err := run(ctx, "", "modprobe", module)
+	err := run(ctx, "", "modprobe", module)
 	return err == nil
 }
 

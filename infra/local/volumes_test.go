@@ -21,7 +21,7 @@ func aClaim(t *testing.T, uid, node, size, rest string) claim {
 		"spec":{"storageClassName":"s","resources":{"requests":{"storage":%[3]q}}%[4]s`, uid, node, size, rest, annSelectedNode, annProvisioner, Provisioner))
 }
 
-func aVolume(t *testing.T, uid, node, size, policy, phase string) volume {
+func aVolume(t *testing.T, uid, node, size, policy, phase string) volume { //nolint:unparam // the calls name the claim that the volume belongs to
 	return decode[volume](t, fmt.Sprintf(`{"metadata":{"name":"pvc-%s","annotations":{%q:%q}},
 		"spec":{"capacity":{"storage":%q},"persistentVolumeReclaimPolicy":%q,"local":{"path":"/var/lib/volumes/pvc-%s"}},
 		"status":{"phase":%q}}`, uid, annNode, node, size, policy, uid, phase))

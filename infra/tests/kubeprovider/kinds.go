@@ -26,24 +26,24 @@ var known = map[string]kind{
 	"kubernetes:core/v1:ServiceAccount":             {gvr: core("serviceaccounts"), namespaced: true},
 	"kubernetes:core/v1:PersistentVolumeClaim":      {gvr: core("persistentvolumeclaims"), namespaced: true, fixed: []string{"spec.storageClassName", "spec.accessModes", "spec.volumeName"}},
 	"kubernetes:core/v1:PersistentVolumeClaimPatch": {gvr: core("persistentvolumeclaims"), namespaced: true, patch: true},
-	"kubernetes:apps/v1:StatefulSet": {gvr: group("apps", "v1", "statefulsets"), namespaced: true,
+	"kubernetes:apps/v1:StatefulSet": {gvr: group("apps", "statefulsets"), namespaced: true,
 		fixed: []string{"spec.selector", "spec.serviceName", "spec.podManagementPolicy", "spec.volumeClaimTemplates"}},
-	"kubernetes:batch/v1:Job": {gvr: group("batch", "v1", "jobs"), namespaced: true,
+	"kubernetes:batch/v1:Job": {gvr: group("batch", "jobs"), namespaced: true,
 		fixed: []string{"spec.template", "spec.selector", "spec.completions", "spec.completionMode", "spec.podFailurePolicy", "spec.backoffLimit"}},
-	"kubernetes:policy/v1:PodDisruptionBudget":            {gvr: group("policy", "v1", "poddisruptionbudgets"), namespaced: true},
-	"kubernetes:networking.k8s.io/v1:NetworkPolicy":       {gvr: group("networking.k8s.io", "v1", "networkpolicies"), namespaced: true},
-	"kubernetes:rbac.authorization.k8s.io/v1:Role":        {gvr: group("rbac.authorization.k8s.io", "v1", "roles"), namespaced: true},
-	"kubernetes:rbac.authorization.k8s.io/v1:RoleBinding": {gvr: group("rbac.authorization.k8s.io", "v1", "rolebindings"), namespaced: true, fixed: []string{"roleRef"}},
-	"kubernetes:storage.k8s.io/v1:StorageClass": {gvr: group("storage.k8s.io", "v1", "storageclasses"),
+	"kubernetes:policy/v1:PodDisruptionBudget":            {gvr: group("policy", "poddisruptionbudgets"), namespaced: true},
+	"kubernetes:networking.k8s.io/v1:NetworkPolicy":       {gvr: group("networking.k8s.io", "networkpolicies"), namespaced: true},
+	"kubernetes:rbac.authorization.k8s.io/v1:Role":        {gvr: group("rbac.authorization.k8s.io", "roles"), namespaced: true},
+	"kubernetes:rbac.authorization.k8s.io/v1:RoleBinding": {gvr: group("rbac.authorization.k8s.io", "rolebindings"), namespaced: true, fixed: []string{"roleRef"}},
+	"kubernetes:storage.k8s.io/v1:StorageClass": {gvr: group("storage.k8s.io", "storageclasses"),
 		fixed: []string{"provisioner", "parameters", "reclaimPolicy", "volumeBindingMode", "allowedTopologies"}},
-	"kubernetes:monitoring.coreos.com/v1:ServiceMonitor": {gvr: group("monitoring.coreos.com", "v1", "servicemonitors"), namespaced: true},
-	"kubernetes:monitoring.coreos.com/v1:PrometheusRule": {gvr: group("monitoring.coreos.com", "v1", "prometheusrules"), namespaced: true},
+	"kubernetes:monitoring.coreos.com/v1:ServiceMonitor": {gvr: group("monitoring.coreos.com", "servicemonitors"), namespaced: true},
+	"kubernetes:monitoring.coreos.com/v1:PrometheusRule": {gvr: group("monitoring.coreos.com", "prometheusrules"), namespaced: true},
 }
 
-func core(plural string) schema.GroupVersionResource { return group("", "v1", plural) }
+func core(plural string) schema.GroupVersionResource { return group("", plural) }
 
-func group(g, v, plural string) schema.GroupVersionResource {
-	return schema.GroupVersionResource{Group: g, Version: v, Resource: plural}
+func group(g, plural string) schema.GroupVersionResource {
+	return schema.GroupVersionResource{Group: g, Version: "v1", Resource: plural}
 }
 
 // kindOf returns the kind of a resource by its URN: urn:pulumi:stack::project::parent$type::name.

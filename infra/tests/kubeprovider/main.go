@@ -22,8 +22,9 @@ const maxMessage = 400 << 20
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := run(ctx); err != nil {
+	err := run(ctx)
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "pulumi-resource-kubernetes (stand-in):", err)
 		os.Exit(1)
 	}

@@ -28,8 +28,9 @@ var crossCompilers = map[string]struct{ cc, pkg string }{
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	if err := command().ExecuteContext(ctx); err != nil {
+	err := command().ExecuteContext(ctx)
+	stop()
+	if err != nil {
 		fmt.Fprintln(os.Stderr, "atoll-image:", err)
 		os.Exit(1)
 	}

@@ -45,8 +45,8 @@ func rootCommand() *cobra.Command {
 	return root
 }
 
-// exactArgs is cobra's, as a mistake in the command line.
-func exactArgs(n int) cobra.PositionalArgs { return rangeArgs(n, n) }
+// noArgs is cobra's, as a mistake in the command line.
+var noArgs = rangeArgs(0, 0)
 
 func rangeArgs(least, most int) cobra.PositionalArgs {
 	return func(c *cobra.Command, args []string) error {
@@ -128,7 +128,7 @@ func upCommand(f *flags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "up",
 		Short: "Build what is missing, and start three zones (or what does not run of them)",
-		Args:  exactArgs(0),
+		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			d.Name = f.name
 			k, err := f.cluster()
@@ -182,7 +182,7 @@ func downCommand(f *flags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down",
 		Short: "End all of it and remove the cluster's folder, volumes included",
-		Args:  exactArgs(0),
+		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			k, err := f.cluster()
 			if err != nil {
@@ -198,7 +198,7 @@ func statusCommand(f *flags) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show zones, nodes and faults",
-		Args:  exactArgs(0),
+		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			k, err := f.cluster()
 			if err != nil {
@@ -283,7 +283,7 @@ func checkCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "check",
 		Short: "Say what this machine lacks, if anything",
-		Args:  exactArgs(0),
+		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := local.CheckHost(cmd.Context()); err != nil {
 				return err
@@ -324,7 +324,7 @@ func envCommand(f *flags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "env",
 		Short: `Print what a shell needs: eval "$(localkube env)"`,
-		Args:  exactArgs(0),
+		Args:  noArgs,
 		RunE: func(*cobra.Command, []string) error {
 			k, err := f.cluster()
 			if err != nil {
@@ -423,7 +423,7 @@ func pulumiCommand(f *flags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "pulumi",
 		Short: "Print a PATH with Pulumi's CLI and Go language host: the user's own, or ones built from source",
-		Args:  exactArgs(0),
+		Args:  noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			path := os.Getenv("PATH")
 			if _, err := exec.LookPath("pulumi"); err == nil { // it brings its language hosts

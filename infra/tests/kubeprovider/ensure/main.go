@@ -26,12 +26,12 @@ func main() {
 	offline := flag.Bool("offline", false, "do not try to download the official plugin")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
-	defer stop()
 	e := ensurer{out: *out, home: pulumiHome(), install: installOfficial, build: buildStandIn, progress: os.Stderr}
 	if *offline {
 		e.install = func(context.Context) error { return fmt.Errorf("-offline is set") }
 	}
 	path, err := e.run(ctx)
+	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "ensure:", err)
 		os.Exit(1)
