@@ -122,7 +122,7 @@ func (n *gateNode) once(match func(kv.Request) bool, f func()) {
 }
 
 // writes matches the write of a version record.
-func writes(active, required clusterversion.Version) func(kv.Request) bool {
+func writes(active, required clusterversion.Version) func(kv.Request) bool { //nolint:unparam // the calls name the whole record
 	return func(r kv.Request) bool {
 		put, ok := r.(*kv.PutRequest)
 		return ok && put.Key.Equal(keys.ClusterVersion()) && string(put.Value) == string(versions{Active: active, Required: required}.encode())

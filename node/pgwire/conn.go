@@ -460,8 +460,7 @@ func (c *conn) receiveFault(err error, idle time.Duration) error {
 		return why
 	}
 	var ne net.Error
-	switch {
-	case idle > 0 && errors.As(err, &ne) && ne.Timeout():
+	if idle > 0 && errors.As(err, &ne) && ne.Timeout() {
 		if c.sess.State().Txn == frontend.Idle {
 			return fatal(pgerrcode.IdleSessionTimeout, "terminating connection due to idle-session timeout")
 		}

@@ -249,7 +249,7 @@ func (n *node) stop() {
 	n.router.Close()
 	n.agent.Close()
 	for _, f := range fs {
-		f.Error()
+		_ = f.Error()
 	}
 }
 

@@ -28,7 +28,7 @@ func TestFixtures(t *testing.T) {
 	f := wiretest.Open(t)
 	// The receiver makes raft's header from the envelope.
 	checkMessage(f, "appendRequest", func(r *appendRequest) {
-		r.RPCHeader, r.Leader = raft.RPCHeader{}, nil
+		r.RPCHeader, r.Leader = raft.RPCHeader{}, nil //nolint:staticcheck // raft still sets Leader
 		r.Entries = append(r.Entries, &raft.Log{}, &raft.Log{Data: make([]byte, 200)})
 	})
 	checkMessage(f, "appendResponse", func(r *appendResponse) { r.RPCHeader = raft.RPCHeader{} })

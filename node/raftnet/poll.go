@@ -97,7 +97,7 @@ func (t *RangeTransport) vote(req *raft.RequestVoteRequest) (*raft.RequestVoteRe
 	t.mu.Lock()
 	t.elect.voting++
 	t.mu.Unlock()
-	out, err := t.deliver(req, nil)
+	out, err := t.deliver(req)
 	r, ok := out.(*raft.RequestVoteResponse)
 	if err == nil && !ok {
 		err = unexpected(out)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -525,10 +524,10 @@ func (t *RangeTransport) MayLead() bool {
 }
 
 // deliver hands a message to raft's main loop and waits for its answer.
-func (t *RangeTransport) deliver(cmd any, data io.Reader) (any, error) {
+func (t *RangeTransport) deliver(cmd any) (any, error) {
 	rc := make(chan raft.RPCResponse, 1)
 	select {
-	case t.inbox <- raft.RPC{Command: cmd, RespChan: rc, Reader: data}:
+	case t.inbox <- raft.RPC{Command: cmd, RespChan: rc}:
 	case <-t.ctx.Done():
 		return nil, rpc.RemoteErrorf(rpc.CodeShutdown, "raftnet: replica %s of r%d is shutting down", t.self, t.cfg.Range)
 	}

@@ -57,7 +57,7 @@ func (t *RangeTransport) receiveAppend(from keys.NodeID, req *appendRequest) (*a
 	t.mu.Unlock()
 
 	req.RPCHeader = header(from, req.from)
-	out, err := t.deliver(&req.AppendEntriesRequest, nil)
+	out, err := t.deliver(&req.AppendEntriesRequest)
 	if err != nil {
 		return nil, err // the fortification stays: raft may yet accept
 	}
@@ -103,7 +103,7 @@ func (t *RangeTransport) serveVote(from keys.NodeID, payload []byte) ([]byte, er
 	if t.unknownVoter(from, &req) {
 		h.ID = nil // raft compares it with its configuration, and the address with nothing
 	}
-	r, err := t.vote(&raft.RequestVoteRequest{RPCHeader: h, Candidate: h.Addr, Term: req.term, LastLogIndex: req.lastIndex,
+	r, err := t.vote(&raft.RequestVoteRequest{RPCHeader: h, Candidate: h.Addr, Term: req.term, LastLogIndex: req.lastIndex, //nolint:staticcheck // raft still reads Candidate
 		LastLogTerm: req.lastTerm, LeadershipTransfer: req.transfer})
 	// The limit is read after raft has voted: a leader that votes has stopped serving.
 	t.mu.Lock()
@@ -155,7 +155,7 @@ func (t *RangeTransport) servePreVote(from keys.NodeID, payload []byte) ([]byte,
 	if t.unknownVoter(from, &req) {
 		return (&voteResponse{term: req.term, granted: t.Leader() == 0 && req.term >= t.raft.Load().CurrentTerm()}).encode(nil), nil
 	}
-	out, err := t.deliver(&raft.RequestPreVoteRequest{RPCHeader: header(from, req.from), Term: req.term, LastLogIndex: req.lastIndex, LastLogTerm: req.lastTerm}, nil)
+	out, err := t.deliver(&raft.RequestPreVoteRequest{RPCHeader: header(from, req.from), Term: req.term, LastLogIndex: req.lastIndex, LastLogTerm: req.lastTerm})
 	if err != nil {
 		return nil, err
 	}
@@ -197,7 +197,7 @@ func (t *RangeTransport) serveTimeoutNow(from keys.NodeID, payload []byte) ([]by
 	t.mu.Unlock()
 	t.NoteCause(Cause{Why: fmt.Sprintf("node %d gave it away: %s", from, cmp.Or(req.why, "it did not say why")), Node: from})
 	t.stand()
-	if _, err := t.deliver(&raft.TimeoutNowRequest{RPCHeader: header(from, req.from)}, nil); err != nil {
+	if _, err := t.deliver(&raft.TimeoutNowRequest{RPCHeader: header(from, req.from)}); err != nil {
 		return nil, err
 	}
 	return nil, nil

@@ -44,7 +44,7 @@ func TestDeadlockWithTheLastOfManyHolders(t *testing.T) {
 				failed := make(chan string, 2)
 				lock := func(c *client, name, key string) {
 					_, err := c.get(key, kv.LockExclusive)
-					if _, deadlock := err.(*kv.DeadlockError); deadlock {
+					if _, deadlock := err.(*kv.DeadlockError); deadlock { //nolint:errorlint // exact, as in package txn
 						failed <- name
 					} else if ctx.Err() == nil || err == nil {
 						t.Errorf("%s: %v", name, err)

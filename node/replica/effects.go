@@ -112,7 +112,7 @@ func isAnswer(err error) bool {
 		return true
 	}
 	for ; err != nil; err = errors.Unwrap(err) {
-		switch err.(type) {
+		switch err.(type) { //nolint:errorlint // the loop unwraps
 		case *kv.NotLeaseholderError, *kv.RangeNotFoundError, *kv.RangeKeyMismatchError, *kv.WriteTooOldError,
 			*kv.UncertaintyError, *kv.RetryError, *kv.AbortedError, *kv.DeadlockError, *kv.ConditionFailedError,
 			*kv.LockConflictError, *kv.AmbiguousError, *kv.CommandExpiredError, *kv.BelowGCThresholdError, *kv.DiskFullError,

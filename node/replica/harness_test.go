@@ -148,7 +148,7 @@ func (b *bed) close() {
 }
 
 // newTerm moves the lease of a range to another node and back: its locks are lost.
-func (b *bed) newTerm(i int) { b.termAfter(i, 2) }
+func (b *bed) newTerm(i int) { b.termAfter(i, 2) } //nolint:unparam // the calls name their range
 
 // termAfter ends the lease of a range. Another begins some terms later; 1: nobody served meanwhile.
 func (b *bed) termAfter(i int, terms uint64) {
@@ -250,7 +250,7 @@ func (b *bed) retry(ctx context.Context, at int, ba *kv.BatchRequest) (*kv.Batch
 	for {
 		r := b.ranges()[at]
 		br, err := r.Send(ctx, ba)
-		switch err.(type) {
+		switch err.(type) { //nolint:errorlint // exact, as in package txn
 		case *kv.NotLeaseholderError:
 		case *kv.RangeKeyMismatchError:
 			return b.Send(ctx, ba)
@@ -285,7 +285,6 @@ type client struct {
 	puts  map[string]*kv.PutRequest
 	wait  kv.WaitPolicy
 	seq   int32
-	stop  chan struct{}
 }
 
 func (b *bed) begin(iso kv.Isolation) *client {
@@ -313,7 +312,7 @@ func (c *client) send(reqs ...kv.Request) (*kv.BatchResponse, error) {
 			return br, nil
 		}
 		var to hlc.Timestamp
-		switch e := err.(type) {
+		switch e := err.(type) { //nolint:errorlint // exact, as in package txn
 		case *kv.WriteTooOldError:
 			to = e.Actual.Next()
 		case *kv.UncertaintyError:
@@ -418,7 +417,6 @@ func (c *client) commit2() error {
 		reqs = append(reqs, p)
 		end.InFlight = append(end.InFlight, kv.InFlightWrite{Key: p.Key, Seq: p.Seq})
 	}
-	staged := c.txn.WriteTimestamp
 	br, err := c.send(append(reqs, end)...)
 	if err != nil {
 		return err
@@ -428,7 +426,7 @@ func (c *client) commit2() error {
 		c.commitWait(resp.CommitTimestamp)
 		return nil
 	}
-	staged = resp.CommitTimestamp
+	staged := resp.CommitTimestamp
 	if staged.Less(br.Txn.WriteTimestamp) {
 		// A write landed above: let recovery decide.
 		rec := &kv.Txn{TxnMeta: c.txn.TxnMeta, Status: kv.TxnStaging, InFlight: end.InFlight}

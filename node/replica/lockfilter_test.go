@@ -176,7 +176,7 @@ func TestLockFilterLeavesTheHolderAlone(t *testing.T) {
 		holder.put("k", "a2", kv.Condition{Check: true, Seen: got.Version})
 		_, err = holder.commit1()
 		require.NoError(t, err, "it comes before the change of a")
-		<-done
+		<-done //nolint:errcheck // only waits for its end
 		_ = waiter.rollback()
 	})
 }

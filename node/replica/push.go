@@ -27,7 +27,7 @@ func (x *request) push(req *kv.PushTxnRequest) (*kv.BatchResponse, error) {
 		return nil, &kv.InvalidRequestError{Detail: "a transaction pushes itself"}
 	}
 	defer x.finish()
-	pushee, until, err := x.tryPush(req)
+	pushee, _, err := x.tryPush(req)
 	if err != nil || pushee != nil {
 		return x.pushed(pushee), err
 	}
@@ -44,7 +44,8 @@ func (x *request) push(req *kv.PushTxnRequest) (*kv.BatchResponse, error) {
 	search := time.NewTimer(x.r.limits.DeadlockDelay)
 	defer search.Stop()
 	for {
-		if pushee, until, err = x.tryPush(req); err != nil || pushee != nil {
+		pushee, until, err := x.tryPush(req)
+		if err != nil || pushee != nil {
 			return x.pushed(pushee), err
 		}
 		left := time.Duration(until.WallNanos-x.r.cfg.Clock.PhysicalNow().UnixNano()) + time.Millisecond

@@ -189,7 +189,7 @@ func (w *workload) transaction() {
 	o.end = time.Now()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	switch e := err.(type) {
+	switch e := err.(type) { //nolint:errorlint // exact, as in package txn
 	case nil:
 		w.done++
 		w.h.add(o)
@@ -198,10 +198,10 @@ func (w *workload) transaction() {
 		w.h.add(o)
 	default:
 		w.fails[fmt.Sprintf("%T", e)]++
-		if u, ok := e.(*kv.UnavailableError); ok {
+		if u, ok := e.(*kv.UnavailableError); ok { //nolint:errorlint // exact, as in package txn
 			w.fails[u.Error()]++
 		}
-		if r, ok := e.(*kv.RetryError); ok {
+		if r, ok := e.(*kv.RetryError); ok { //nolint:errorlint // exact, as in package txn
 			w.fails[r.Reason.String()]++
 		}
 	}
@@ -209,7 +209,7 @@ func (w *workload) transaction() {
 
 func (w *workload) steps(c *client, o *op) (err error) {
 	defer func() {
-		if _, unknown := err.(*kv.AmbiguousError); err != nil && !unknown {
+		if _, unknown := err.(*kv.AmbiguousError); err != nil && !unknown { //nolint:errorlint // exact, as in package txn
 			_ = c.rollback()
 		}
 	}()

@@ -43,7 +43,7 @@ func TestSkippedRowsOfTheDeadComeBack(t *testing.T) {
 		"NOWAIT": func(c *client) (bool, error) {
 			c.wait = kv.WaitError
 			_, err := c.get("n", kv.LockExclusive)
-			if _, conflict := err.(*kv.LockConflictError); conflict {
+			if _, conflict := err.(*kv.LockConflictError); conflict { //nolint:errorlint // exact, as in package txn
 				return false, nil
 			}
 			return err == nil, err

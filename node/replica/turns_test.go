@@ -26,7 +26,9 @@ func TestWaitForLatchesTakesNoTurn(t *testing.T) {
 			}
 			return time.Since(start)
 		}
-		go b.Send(t.Context(), &kv.BatchRequest{Requests: []kv.Request{&kv.PutRequest{Key: keys.Key("k"), Value: []byte("1")}}})
+		go func() {
+			_, _ = b.Send(t.Context(), &kv.BatchRequest{Requests: []kv.Request{&kv.PutRequest{Key: keys.Key("k"), Value: []byte("1")}}})
+		}()
 		synctest.Wait()
 		waited := make(chan time.Duration)
 		go func() { waited <- scan("j", "l") }()

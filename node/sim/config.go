@@ -26,53 +26,31 @@ type Options struct {
 // Focus makes some faults more frequent than others.
 type Focus uint8
 
+// The mixes of faults.
 const (
-	// FocusNone: all kinds.
-	FocusNone Focus = iota
-	// FocusLeases: what makes nodes lose, and steal, leadership.
-	FocusLeases
-	// FocusTransfers: leases move there and back while commands are on their way.
-	FocusTransfers
-	// FocusFreezes: machines that stand still.
-	FocusFreezes
-	// FocusPartitions: leaseholders that nobody hears for seconds.
-	FocusPartitions
-	// FocusMembers: nodes join, leave, drain and lose their disks.
-	FocusMembers
-	// FocusRetries: answers get lost while ranges remember few commands.
-	FocusRetries
-	// FocusPolicies: ranges follow policies that change, while nodes come and go in half of the seeds.
-	FocusPolicies
-	// FocusWitness: two zones hold the data, a third one has witnesses, and whole zones are lost.
-	FocusWitness
-	// FocusContention: slow transactions on few keys, while leaders are cut off and replaced.
-	FocusContention
-	// FocusMoves: the same, while leases move and ranges are split and merged, and nothing fails.
-	FocusMoves
-	// FocusPast: replicas answer most reads, of a moment ago, while links are slow.
-	FocusPast
-	// FocusConflicts: serializable transactions write what others have just read, while leases move.
-	FocusConflicts
-	// FocusSilence: others decide for transactions that are slow, and links are slow.
-	FocusSilence
-	// FocusGarbage: most reads are of moments whose versions are being collected.
-	FocusGarbage
-	// FocusVotes: leaseholders lose their support, and then elect their successors alone.
-	FocusVotes
-	// FocusCampaigns: the last node that supports a leaseholder is asked to vote for another.
-	FocusCampaigns
-	// FocusHandOver: transactions wait for one row lock, while the lease of its range moves.
-	FocusHandOver
-	// FocusIntents: every write is an intent at once, and savepoints are rolled back to.
-	FocusIntents
-	// FocusSchema: SQL tables whose indexes are built and dropped, while nodes fail.
-	FocusSchema
-	// FocusDisks: disks that stall and disks that go back in time, while others fail as well.
-	FocusDisks
-	// FocusClocks: wall clocks step by more than the bound, while leases move.
-	FocusClocks
-	// FocusVersions: nodes are upgraded and rolled back, and old binaries join, amid the usual faults.
-	FocusVersions
+	FocusNone       Focus = iota // all kinds
+	FocusLeases                  // what makes nodes lose, and steal, leadership
+	FocusTransfers               // leases move there and back while commands are on their way
+	FocusFreezes                 // machines that stand still
+	FocusPartitions              // leaseholders that nobody hears for seconds
+	FocusMembers                 // nodes join, leave, drain and lose their disks
+	FocusRetries                 // answers get lost while ranges remember few commands
+	FocusPolicies                // ranges follow policies that change, while nodes come and go in half of the seeds
+	FocusWitness                 // two zones hold the data, a third one has witnesses, and whole zones are lost
+	FocusContention              // slow transactions on few keys, while leaders are cut off and replaced
+	FocusMoves                   // the same, while leases move and ranges are split and merged, and nothing fails
+	FocusPast                    // replicas answer most reads, of a moment ago, while links are slow
+	FocusConflicts               // serializable transactions write what others have just read, while leases move
+	FocusSilence                 // others decide for transactions that are slow, and links are slow
+	FocusGarbage                 // most reads are of moments whose versions are being collected
+	FocusVotes                   // leaseholders lose their support, and then elect their successors alone
+	FocusCampaigns               // the last node that supports a leaseholder is asked to vote for another
+	FocusHandOver                // transactions wait for one row lock, while the lease of its range moves
+	FocusIntents                 // every write is an intent at once, and savepoints are rolled back to
+	FocusSchema                  // SQL tables whose indexes are built and dropped, while nodes fail
+	FocusDisks                   // disks that stall and disks that go back in time, while others fail as well
+	FocusClocks                  // wall clocks step by more than the bound, while leases move
+	FocusVersions                // nodes are upgraded and rolled back, and old binaries join, amid the usual faults
 )
 
 // placed reports whether ranges follow policies.

@@ -69,7 +69,7 @@ func lockError(dir string, err error) error {
 	if errors.As(err, &file) { // the lock file can't even be made
 		return fmt.Errorf("storage: %s can't be written to: %w", dir, explain(err))
 	}
-	return fmt.Errorf("storage: %s: %w by another process (%v); stop it, or use another --store", dir, ErrLocked, err)
+	return fmt.Errorf("storage: %s: %w by another process (%v); stop it, or use another --store", dir, ErrLocked, err) //nolint:errorlint // the cause is only text: callers must not match it
 }
 
 // openError names the file that keeps an engine from opening.

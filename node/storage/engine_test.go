@@ -72,7 +72,7 @@ func TestReadWrite(t *testing.T) {
 	require.NoError(t, b.SetVersion(k, ts(10, 0), 'v', []byte("10")))
 	require.NoError(t, b.SetVersion(k, ts(10, 3), 'v', []byte("10,3")))
 	require.NoError(t, b.SetVersion(k, ts(20, 0), 'v', []byte("20")))
-	require.NoError(t, b.SetVersion(keys.Key("\x04a\x00"), ts(5, 0), 'o', []byte("ther")))
+	require.NoError(t, b.SetVersion(keys.Key("\x04a\x00"), ts(5, 0), 'o', []byte("ther"))) //nolint:misspell // with the tag it reads "other"
 	require.Error(t, b.SetVersion(k, hlc.Timestamp{}, 0, nil))
 	v, ok, err := b.Get(k)
 	require.NoError(t, err)

@@ -13,8 +13,6 @@ import (
 const (
 	suffixLenWall    = 9
 	suffixLenLogical = 13
-	// maxSuffixLen is the most that EncodeVersion adds to a key.
-	maxSuffixLen = 1 + suffixLenLogical
 )
 
 // EncodeKey appends the engine key of an unversioned key.

@@ -6,11 +6,11 @@ import "sync"
 type Stall uint8
 
 const (
-	// Answering: it does answer.
+	// Answering is a disk that works.
 	Answering Stall = iota
-	// Stuck: nothing is written any more.
+	// Stuck means that nothing is written any more.
 	Stuck
-	// Mute: what is written is there after a crash, but nobody hears of it.
+	// Mute means that what is written is there after a crash, but nobody hears of it.
 	Mute
 )
 

@@ -143,7 +143,7 @@ func (s *Store) Decommission(ctx context.Context, node keys.NodeID, dead bool, p
 		case <-ctx.Done():
 			t.Stop()
 			return fmt.Errorf("store: %d replicas are left on node %d (%v); its zone needs another live node that has no replica of them: %w",
-				left, node, err, ctx.Err())
+				left, node, err, ctx.Err()) //nolint:errorlint // callers must see only the context's error
 		}
 	}
 	if dead {

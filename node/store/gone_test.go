@@ -218,7 +218,7 @@ func TestCopyOfAnUnfinishedChangeIsNotUsed(t *testing.T) {
 			}
 		}
 		require.NoError(t, c.nodes[0].splitAt(t.Context(), tkey(25)))
-		c.eventually(time.Minute, func() bool { _, err := c.nodes[0].mergeAt(t.Context(), tkey(1)); return err == nil })
+		c.eventually(time.Minute, func() bool { return c.nodes[0].mergeAt(t.Context(), tkey(1)) == nil })
 		c.net.HealAll()
 		var added kv.ReplicaDescriptor
 		c.eventually(time.Minute, func() bool {

@@ -278,7 +278,7 @@ func TestKeyShareBesideUpdates(t *testing.T) {
 					deleted <- b.db.Run(t.Context(), txn.Options{Isolation: kv.ReadCommitted}, func(ctx context.Context, tx *txn.Txn) error {
 						row := lock(tx, parent, kv.LockExclusive)
 						if got, err := b.client.get(ctx, child); err != nil || got != "of 1" {
-							return fmt.Errorf("deletes the parent %q of %q: %v", row.Value, got, err)
+							return fmt.Errorf("deletes the parent %q of %q: %w", row.Value, got, err)
 						}
 						return tx.Delete(ctx, parent, kv.Condition{Check: true, Seen: row.Version})
 					})

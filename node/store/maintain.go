@@ -210,15 +210,16 @@ func (s *Store) jobs(r *localReplica, now time.Time, planned map[keys.RangeID]re
 	d := r.desc()
 	term, leads := r.leads()
 	if !leads || d == nil {
-		if r.hasLeader() {
+		switch {
+		case r.hasLeader():
 			r.members.leaderless = time.Time{}
 			if d != nil && r.trans.Muted() && r.quarantineOf(d) == kv.Trusted && now.Sub(r.quarantine.lastTry) > repairEvery {
 				r.quarantine.lastTry = now
 				return []job{{"report a quarantine", s.reportQuarantine}}
 			}
-		} else if r.members.leaderless.IsZero() {
+		case r.members.leaderless.IsZero():
 			r.members.leaderless, r.members.lastCheck = now, now
-		} else if now.Sub(r.members.lastCheck) > leaderlessFor {
+		case now.Sub(r.members.lastCheck) > leaderlessFor:
 			r.members.lastCheck = now
 			if d == nil && now.Sub(r.members.leaderless) > blankFor {
 				return []job{{"remove an empty replica", s.removeBlank}}

@@ -17,12 +17,9 @@ import (
 	"github.com/atolldb/atoll/node/replica/raftcmd"
 )
 
-func (n *testNode) mergeAt(ctx context.Context, k keys.Key) (*kv.RangeDescriptor, error) {
-	resp, err := sendOne[*kv.AdminMergeResponse](ctx, n.sender, &kv.AdminMergeRequest{Key: k})
-	if err != nil {
-		return nil, err
-	}
-	return &resp.Desc, nil
+func (n *testNode) mergeAt(ctx context.Context, k keys.Key) error {
+	_, err := sendOne[*kv.AdminMergeResponse](ctx, n.sender, &kv.AdminMergeRequest{Key: k})
+	return err
 }
 
 // whole waits until the key space is cut as wanted: every node has these ranges, at one position, and
@@ -71,7 +68,7 @@ func (c *testCluster) holder(id keys.RangeID) *localReplica {
 }
 
 // begin freezes the range that follows l's for a merge, on all replicas, and leaves the rest to the caller.
-func (c *testCluster) begin(left keys.RangeID) *merge {
+func (c *testCluster) begin(left keys.RangeID) *merge { //nolint:unparam // the calls name their range
 	c.t.Helper()
 	l := c.leaseholder(left)
 	lr := l.store.get(left)
@@ -109,7 +106,7 @@ func TestMergeUnderLoad(t *testing.T) {
 			}
 			for i := range 4 {
 				time.Sleep(50 * time.Millisecond)
-				_, err := c.nodes[(i+round)%3].mergeAt(t.Context(), tkey(12))
+				err := c.nodes[(i+round)%3].mergeAt(t.Context(), tkey(12))
 				require.NoError(t, err)
 			}
 		}
@@ -150,7 +147,7 @@ func TestMergedRangeRemembersReads(t *testing.T) {
 		_, err := n.sender.Send(t.Context(), &kv.BatchRequest{Header: kv.Header{Timestamp: read},
 			Requests: []kv.Request{&kv.GetRequest{Key: tkey(7)}}})
 		require.NoError(t, err)
-		_, err = n.mergeAt(t.Context(), tkey(1))
+		err = n.mergeAt(t.Context(), tkey(1))
 		require.NoError(t, err)
 		l := c.leaseholder(2)
 		br, err := l.store.sender.Send(t.Context(), &kv.BatchRequest{Requests: []kv.Request{&kv.PutRequest{Key: tkey(7), Value: []byte("b")}}})
@@ -194,7 +191,7 @@ func TestMergerDiesAfterTheFreeze(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "b", v)
 		// The next try succeeds.
-		_, err = dead.mergeAt(t.Context(), tkey(1))
+		err = dead.mergeAt(t.Context(), tkey(1))
 		require.NoError(t, err)
 		c.whole(2)
 		c.close()
@@ -370,7 +367,7 @@ func TestFormerMemberOfAMergedRange(t *testing.T) {
 			}
 		}
 		c.voters(time.Minute, want...)
-		c.eventually(time.Minute, func() bool { _, err := sub.mergeAt(t.Context(), tkey(1)); return err == nil })
+		c.eventually(time.Minute, func() bool { return sub.mergeAt(t.Context(), tkey(1)) == nil })
 		victim.restart()
 		c.eventually(2*time.Minute, func() bool { return len(victim.store.Ranges()) == 0 })
 		v, err := victim.get(t.Context(), tkey(30))
@@ -410,7 +407,7 @@ func TestRetryAcrossTheMerge(t *testing.T) {
 			require.NoError(t, err)
 			require.EqualValues(t, 1, v)
 			if i == 1 {
-				_, err := n.mergeAt(t.Context(), tkey(1))
+				err := n.mergeAt(t.Context(), tkey(1))
 				require.NoError(t, err)
 			}
 			v, err = send(k, id, issuedAt)

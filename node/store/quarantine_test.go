@@ -73,7 +73,7 @@ func (n *testNode) flip(k keys.Key, by byte) {
 func often(cfg *Config) { cfg.CompareEvery, cfg.CompareBytesPerSecond = 3*time.Second, 1<<20 }
 
 // renewed waits until a node has a new, trusted voter of the range, and all replicas are equal.
-func (c *testCluster) renewed(n *testNode, id keys.RangeID, old keys.ReplicaID) {
+func (c *testCluster) renewed(n *testNode, id keys.RangeID, old keys.ReplicaID) { //nolint:unparam // the calls name their range
 	c.t.Helper()
 	c.eventually(2*time.Minute, func() bool {
 		d := c.leaseholder(id).store.get(id).desc()

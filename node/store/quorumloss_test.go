@@ -345,7 +345,7 @@ func TestRecoveredRangeComesBack(t *testing.T) {
 			n = c.nodes[1]
 		}
 		d := l.startingAt(tkey(5)).desc().Clone()
-		_, err := c.nodes[0].mergeAt(t.Context(), tkey(1))
+		err := c.nodes[0].mergeAt(t.Context(), tkey(1))
 		require.NoError(t, err)
 		c.whole(2)
 		s := n.store

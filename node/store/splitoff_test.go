@@ -20,7 +20,7 @@ import (
 )
 
 // follower returns a node that has a replica of a range and not its lease.
-func (c *testCluster) follower(id keys.RangeID) (leaseholder, other *testNode) {
+func (c *testCluster) follower(id keys.RangeID) (leaseholder, other *testNode) { //nolint:unparam // the calls name their range
 	l := c.leaseholder(id)
 	for _, n := range c.nodes {
 		if n != l {
@@ -260,10 +260,10 @@ func TestMergeWaitsForWhatTheRightSideSplitOff(t *testing.T) {
 		l, f := c.follower(2)
 		f.store.structure.Lock() // the next right side does not get its replica here
 		require.NoError(t, l.splitAt(t.Context(), tkey(8)))
-		_, err := l.mergeAt(t.Context(), tkey(1))
+		err := l.mergeAt(t.Context(), tkey(1))
 		f.store.structure.Unlock()
 		require.ErrorContains(t, err, "a replica is behind")
-		c.eventually(time.Minute, func() bool { _, err := l.mergeAt(t.Context(), tkey(1)); return err == nil })
+		c.eventually(time.Minute, func() bool { return l.mergeAt(t.Context(), tkey(1)) == nil })
 		c.whole(3)
 		c.close()
 	})

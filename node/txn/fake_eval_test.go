@@ -189,11 +189,12 @@ func (e *fakeEval) read(k string, lock kv.LockStrength) (fakeVersion, error) {
 			return v, nil
 		}
 		var moved hlc.Timestamp
-		if lock != kv.LockNone {
+		switch {
+		case lock != kv.LockNone:
 			err, moved = &kv.WriteTooOldError{Key: keys.Key(k), Actual: v.ts}, v.ts.Next()
-		} else if v.ts.LessEq(e.txn.UncertaintyLimit) {
+		case v.ts.LessEq(e.txn.UncertaintyLimit):
 			err, moved = &kv.UncertaintyError{Key: keys.Key(k), Read: e.txn.ReadTimestamp, Existing: v.ts}, v.ts
-		} else {
+		default:
 			continue
 		}
 		if e.ba.CanForwardReadTimestamp && len(e.ba.Requests) == 1 {

@@ -2,6 +2,7 @@ package txn
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sort"
 	"sync"
@@ -227,7 +228,7 @@ func (f *fake) sendPiece(ctx context.Context, ba *kv.BatchRequest) (br *kv.Batch
 		br, err = f.evalPiece(ctx, ba)
 	}
 	if f.after != nil {
-		if e := f.after(ba, err); e != err {
+		if e := f.after(ba, err); e != err { //nolint:errorlint // asks whether the hook replaced the error
 			br, err = nil, e
 		}
 	}
@@ -262,7 +263,7 @@ func (f *fake) evalPiece(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchRes
 			e.txn = &c
 		}
 		br, err := e.run()
-		w, wait := err.(errWait)
+		w, wait := errors.AsType[errWait](err)
 		if !wait {
 			if err == nil {
 				e.apply()

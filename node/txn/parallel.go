@@ -154,7 +154,7 @@ func (t *Txn) recover(ctx context.Context, p *kv.Txn, reqs []kv.Request, inFligh
 
 // movable reports whether err (or none) asks for nothing but a later timestamp.
 func movable(err error) bool {
-	switch e := err.(type) {
+	switch e := err.(type) { //nolint:errorlint // exact: see kv.PartialError
 	case nil, *kv.WriteTooOldError:
 		return true
 	case *kv.RetryError:
@@ -184,7 +184,7 @@ func (t *Txn) parallelFailed(ctx context.Context, errs ...error) error {
 // heals, or one that does; nil if there is none.
 func worstOf(errs ...error) (worst error) {
 	for _, err := range errs {
-		switch err.(type) {
+		switch err.(type) { //nolint:errorlint // exact: see kv.PartialError
 		case nil, *kv.AmbiguousError:
 		case *kv.WriteTooOldError, *kv.UncertaintyError, *kv.RetryError:
 			if worst == nil || movable(worst) {

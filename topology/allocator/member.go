@@ -271,7 +271,7 @@ func (t *decider) grade(slots []placement.Slot) placement.Score {
 
 // whole reports whether every voter is there, fits and answers: moves of choice start only then.
 func (t *decider) whole() bool {
-	return t.voters == t.good && t.voters == t.alive && t.voters >= t.size()
+	return t.good == t.voters && t.alive == t.voters && t.voters >= t.size()
 }
 
 func (t *decider) caughtUp() bool {

@@ -497,6 +497,7 @@ var ErrNotLeader = errors.New("group: this replica does not lead its range")
 // Change is one step of a membership change (SAFETY S19).
 type Change uint8
 
+// The values of Change.
 const (
 	AddLearner Change = iota // a replica without a vote
 	AddVoter                 // or the promotion of a learner

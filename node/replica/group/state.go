@@ -235,8 +235,8 @@ func rangeLocalSpan(id keys.RangeID) keys.Span {
 	return keys.Span{Key: p, EndKey: p.PrefixEnd()}
 }
 
-// PendingSplit is a right side that a split made and that the store has not registered.
-// A crash between the two leaves it behind; the store looks for it when it opens.
+// PendingSplits returns the right sides that splits made and that the store has not registered.
+// A crash between the two leaves one behind; the store looks for them when it opens.
 func PendingSplits(r storage.Reader, left keys.RangeID) ([]kv.RangeDescriptor, error) {
 	prefix := keys.RangeLocal(left, splitSuffix)
 	it, err := r.NewIter(storage.IterOptions{Lower: prefix, Upper: prefix.PrefixEnd()})

@@ -76,8 +76,8 @@ func outText(oid types.OID, d types.Datum, ctx *EvalContext) string {
 func formatText(ctx *EvalContext, f string, oids []types.OID, args []types.Datum) (types.Datum, error) {
 	b := text{ctx: ctx}
 	next := 0
-	bad := func(msg string, v ...any) (types.Datum, error) {
-		return types.Null, pgerror.New(pgerrcode.InvalidParameterValue, msg, v...)
+	bad := func(msg string) (types.Datum, error) {
+		return types.Null, pgerror.New(pgerrcode.InvalidParameterValue, "%s", msg)
 	}
 	const unterminated = "unterminated format() type specifier"
 	arg := func(pos int) (types.OID, types.Datum, bool) {

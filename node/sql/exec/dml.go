@@ -64,7 +64,6 @@ type insertOp struct {
 	done     bool
 	t        *tableWriter
 	rows     []pending
-	size     int64
 	ret      returned
 	affected int64
 }

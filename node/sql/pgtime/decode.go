@@ -82,7 +82,7 @@ func (d *dtDecoder) run(fields []dtField) error {
 	ptype := 0 // the unit that a word before a number announced
 	for i := 0; i < len(fields); i++ {
 		f := fields[i]
-		tmask := uint32(0)
+		var tmask uint32
 		var err error
 		switch f.typ {
 		case ftDate:

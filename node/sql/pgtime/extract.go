@@ -148,7 +148,7 @@ func civilPart(field, unit string, days int64, name string) (*apd.Decimal, error
 	if y <= 0 {
 		bc = y - 1
 	}
-	n := int64(0)
+	var n int64
 	switch field {
 	case "day":
 		n = d

@@ -19,8 +19,6 @@ import (
 	"github.com/atolldb/atoll/node/txn"
 )
 
-const serializable = kv.Serializable
-
 // prepared implements frontend.Prepared: a command, or a plan.
 type prepared struct {
 	s          *Session

@@ -27,8 +27,9 @@ import (
 )
 
 const (
-	// Batch is how many keys one command of background work covers, and Pause the time between two commands.
+	// Batch is how many keys one command of background work covers.
 	Batch = 1000
+	// Pause is the time between two commands.
 	Pause = 5 * time.Millisecond
 
 	hotKeyScan = 500_000 // versions that one search for hot keys looks at
