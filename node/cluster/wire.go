@@ -25,6 +25,7 @@ const maxNodes = 4096
 // NodeState says what a node takes part in.
 type NodeState uint8
 
+// The values of NodeState.
 const (
 	Live            NodeState = iota
 	Draining                  // gives its leases away and takes none

@@ -80,6 +80,7 @@ type Header struct {
 // WaitPolicy says what to do on a conflicting lock.
 type WaitPolicy uint8
 
+// The values of WaitPolicy.
 const (
 	WaitBlock      WaitPolicy = iota // wait in the queue
 	WaitError                        // fail with LockConflictError (NOWAIT)
@@ -90,6 +91,7 @@ const (
 // and all but the last one more.
 type LockStrength uint8
 
+// The values of LockStrength.
 const (
 	LockNone        LockStrength = iota
 	LockKeyShare                 // FOR KEY SHARE: the row stays, with the columns that others may refer to
@@ -123,6 +125,7 @@ func StrengthOf(n uint8, weaker bool) LockStrength {
 // Isolation is a transaction's isolation level.
 type Isolation uint8
 
+// The values of Isolation.
 const (
 	Serializable Isolation = iota
 	Snapshot               // REPEATABLE READ
@@ -132,6 +135,7 @@ const (
 // TxnStatus is the state of a transaction record.
 type TxnStatus uint8
 
+// The values of TxnStatus.
 const (
 	TxnPending TxnStatus = iota
 	TxnStaging
@@ -232,7 +236,8 @@ type (
 		// TellLeaving asks for GetResponse.Leaving. Without a lock only.
 		TellLeaving bool
 	}
-	// GetResponse: Exists is false for an absent or deleted key; Version is then the
+	// GetResponse answers a GetRequest.
+	// Exists is false for an absent or deleted key; Version is then the
 	// tombstone's timestamp, or zero.
 	GetResponse struct {
 		Value   []byte
@@ -256,7 +261,8 @@ type (
 		MaxKeys  int64 // this scan's own limit; 0 means none
 		Pushdown []byte
 	}
-	// ScanResponse: ResumeSpan is the part not read yet, nil when all of it was read.
+	// ScanResponse answers a ScanRequest.
+	// ResumeSpan is the part not read yet, nil when all of it was read.
 	ScanResponse struct {
 		Rows       []KeyValue
 		ResumeSpan *keys.Span
@@ -290,6 +296,7 @@ type (
 		// rolled back to. Earlier writes to the key that nobody can see from there on are dropped.
 		OldestRead int32
 	}
+	// PutResponse answers a PutRequest.
 	PutResponse struct{}
 	// Condition is checked when the write lands, at every isolation level (S26).
 	//   Check=false: blind write.
@@ -309,6 +316,7 @@ type (
 		Span keys.Span
 		Seq  int32
 	}
+	// DeleteRangeResponse answers a DeleteRangeRequest.
 	DeleteRangeResponse struct {
 		Deleted    int64
 		ResumeSpan *keys.Span
@@ -321,6 +329,7 @@ type (
 		// Threshold, if set, is raised with it: who reads at or below it may have missed the data (S25).
 		Threshold hlc.Timestamp
 	}
+	// ClearRangeResponse answers a ClearRangeRequest.
 	ClearRangeResponse struct{}
 	// IncrementRequest adds Delta to the 8-byte big-endian integer at Key (absent: 0),
 	// outside any transaction. ID allocators and sequences use it.
@@ -328,6 +337,7 @@ type (
 		Key   keys.Key
 		Delta int64
 	}
+	// IncrementResponse answers an IncrementRequest.
 	IncrementResponse struct{ NewValue int64 }
 )
 
@@ -356,12 +366,15 @@ type (
 		// commits only below the others' Until.
 		Locks []LockClaim
 	}
+	// EndTxnResponse answers an EndTxnRequest.
 	EndTxnResponse struct {
 		OnePhase        bool
 		Staging         bool
 		CommitTimestamp hlc.Timestamp
 	}
-	HeartbeatTxnRequest  struct{ Key keys.Key } // Key is the anchor; Header.Txn the transaction
+	// HeartbeatTxnRequest shows that Header.Txn is alive. Key is its anchor.
+	HeartbeatTxnRequest struct{ Key keys.Key }
+	// HeartbeatTxnResponse answers a HeartbeatTxnRequest.
 	HeartbeatTxnResponse struct{}
 	// PushTxnRequest asks that Pushee be aborted, or its timestamp moved above PushTo. It
 	// waits in the pushee's queue unless Force (deadlock broken) or the pushee expired.
@@ -376,7 +389,8 @@ type (
 		// never aborted; the push only waits, as an edge of the deadlock detector.
 		WaitOnly bool
 	}
-	// PushTxnResponse: Pushee is what is known now. A STAGING pushee comes back as such: the
+	// PushTxnResponse answers a PushTxnRequest.
+	// Pushee is what is known now. A STAGING pushee comes back as such: the
 	// pusher recovers it.
 	PushTxnResponse struct{ Pushee Txn }
 	// QueryTxnRequest returns a record, and the transactions that wait for it (deadlock
@@ -387,6 +401,7 @@ type (
 		WaitForUpdate bool
 		KnownWaiters  []TxnID
 	}
+	// QueryTxnResponse answers a QueryTxnRequest.
 	QueryTxnResponse struct {
 		Txn     *Txn // nil: no record
 		Waiters []TxnID
@@ -399,6 +414,7 @@ type (
 		Key keys.Key
 		Txn TxnMeta
 	}
+	// QueryIntentResponse answers a QueryIntentRequest.
 	QueryIntentResponse struct{ Found bool }
 	// RecoverTxnRequest decides a STAGING transaction after its writes were queried.
 	RecoverTxnRequest struct {
@@ -409,7 +425,8 @@ type (
 		// A transaction that is not committed is PENDING again, not aborted.
 		Reopen bool
 	}
-	// RecoverTxnResponse: with Recorded, Txn is the record. Without, somebody else has decided,
+	// RecoverTxnResponse answers a RecoverTxnRequest.
+	// With Recorded, Txn is the record. Without, somebody else has decided,
 	// resolved every intent and removed the record. TxnAborted then tells a pusher that nothing is
 	// left to wait for, and its coordinator nothing at all.
 	RecoverTxnResponse struct {
@@ -429,19 +446,22 @@ type (
 		// LocksOnly: the transaction has laid no intents in Span.
 		LocksOnly bool
 	}
-	// ResolveIntentResponse: Rest is what was not looked at yet.
+	// ResolveIntentResponse answers a ResolveIntentRequest.
+	// Rest is what was not looked at yet.
 	ResolveIntentResponse struct {
 		Resolved int64
 		Rest     []keys.Span
 	}
 	// QueryLocksRequest asks which lock tables rule Span; the answer is BatchResponse.Locks.
-	QueryLocksRequest  struct{ Span keys.Span }
+	QueryLocksRequest struct{ Span keys.Span }
+	// QueryLocksResponse answers a QueryLocksRequest.
 	QueryLocksResponse struct{}
 )
 
 // PushKind is what a pusher wants of the pushee.
 type PushKind uint8
 
+// The values of PushKind.
 const (
 	PushAbort     PushKind = iota
 	PushTimestamp          // a reader: move the pushee's commit above PushTo
@@ -461,6 +481,7 @@ type (
 		Key keys.Key
 		At  hlc.Timestamp
 	}
+	// GCResponse answers a GCRequest.
 	GCResponse struct{}
 	// AdminSplitRequest makes a range boundary at SplitKey. A boundary that exists is success.
 	// It stays as long as its table, unless MayMerge lets it go once both sides are small and quiet.
@@ -468,10 +489,12 @@ type (
 		SplitKey keys.Key
 		MayMerge bool
 	}
+	// AdminSplitResponse answers an AdminSplitRequest.
 	AdminSplitResponse struct{ Left, Right RangeDescriptor }
 	// AdminMergeRequest merges the range that holds Key with the one that follows it (S20),
 	// however large, busy or pinned they are.
-	AdminMergeRequest  struct{ Key keys.Key }
+	AdminMergeRequest struct{ Key keys.Key }
+	// AdminMergeResponse answers an AdminMergeRequest.
 	AdminMergeResponse struct{ Desc RangeDescriptor }
 	// AbandonMergeRequest makes sure that range Left does not take in the range that begins at
 	// RightStart at LeftGeneration any more (S20). Key is Left's first key: should another range
@@ -482,13 +505,15 @@ type (
 		LeftGeneration int64
 		RightStart     keys.Key
 	}
-	// AbandonMergeResponse: Merged says that the range which answers holds RightStart.
+	// AbandonMergeResponse answers an AbandonMergeRequest.
+	// Merged says that the range which answers holds RightStart.
 	AbandonMergeResponse struct{ Merged bool }
 	// AdminTransferLeaseRequest moves the lease to Target's replica (S3).
 	AdminTransferLeaseRequest struct {
 		Key    keys.Key
 		Target keys.NodeID
 	}
+	// AdminTransferLeaseResponse answers an AdminTransferLeaseRequest.
 	AdminTransferLeaseResponse struct{}
 	// AdminChangeReplicasRequest makes one change, with the range's generation as fence (S19).
 	AdminChangeReplicasRequest struct {
@@ -497,9 +522,11 @@ type (
 		Kind       ReplicaChangeKind
 		Node       keys.NodeID
 	}
+	// AdminChangeReplicasResponse answers an AdminChangeReplicasRequest.
 	AdminChangeReplicasResponse struct{ Desc RangeDescriptor }
 	// LeaseInfoRequest asks any replica what it knows.
-	LeaseInfoRequest  struct{ Key keys.Key }
+	LeaseInfoRequest struct{ Key keys.Key }
+	// LeaseInfoResponse answers a LeaseInfoRequest.
 	LeaseInfoResponse struct {
 		Desc        RangeDescriptor
 		Leaseholder keys.NodeID // 0: unknown
@@ -514,7 +541,8 @@ type (
 	}
 	// ChecksumRequest computes the digest of the range's replicated state at one log
 	// position on every replica; a mismatch quarantines the odd one out (S23).
-	ChecksumRequest  struct{ Key keys.Key }
+	ChecksumRequest struct{ Key keys.Key }
+	// ChecksumResponse answers a ChecksumRequest.
 	ChecksumResponse struct {
 		Digest  [32]byte
 		Applied uint64
@@ -524,6 +552,7 @@ type (
 // ReplicaChangeKind is one step of a replica change.
 type ReplicaChangeKind uint8
 
+// The values of ReplicaChangeKind.
 const (
 	AddNonVoter ReplicaChangeKind = iota
 	PromoteToVoter

@@ -47,7 +47,7 @@ func kvError(err error) (wire.Number, message) {
 		if n := errorNumber(err); n != 0 {
 			return n, err.(message)
 		}
-		switch x := err.(type) {
+		switch x := err.(type) { //nolint:errorlint // the loop unwraps
 		case interface{ Unwrap() error }:
 			err = x.Unwrap()
 		case interface{ Unwrap() []error }:

@@ -34,12 +34,13 @@ func (t ReplicaType) String() string {
 // lease, sends no snapshot, and is replaced.
 type Quarantine uint8
 
+// The values of Quarantine.
 const (
 	Trusted Quarantine = iota
-	// Differs: its data is not what most of the range's voters have (S23). It still votes: its
+	// Differs means that a replica's data is not what most of the range's voters have (S23). It still votes: its
 	// raft log is its own, and checked apart.
 	Differs
-	// LostLog: it has acknowledged entries that it does not have any more (S18). It does not vote:
+	// LostLog means that a replica has acknowledged entries that it does not have any more (S18). It does not vote:
 	// it might elect a leader without them.
 	LostLog
 )

@@ -12,79 +12,79 @@ import (
 // errors never leave the coordinator, except as RetryError (SQLSTATE 40001),
 // AbortedError (40001), DeadlockError (40P01) and AmbiguousError (40003).
 type (
-	// NotLeaseholderError: this replica can't serve. Leaseholder is 0 if it does not know.
+	// NotLeaseholderError means that this replica can't serve. Leaseholder is 0 if it does not know.
 	NotLeaseholderError struct {
 		RangeID     keys.RangeID
 		Leaseholder keys.NodeID
 		Desc        *RangeDescriptor
 		Reason      string
 	}
-	// RangeNotFoundError: no such replica on that node.
+	// RangeNotFoundError means that the node has no such replica.
 	RangeNotFoundError struct {
 		RangeID keys.RangeID
 		Node    keys.NodeID
 	}
-	// RangeKeyMismatchError: the range does not hold the keys; Descs are those that it knows (S29).
+	// RangeKeyMismatchError means that the range does not hold the keys; Descs are those that it knows (S29).
 	RangeKeyMismatchError struct {
 		Span  keys.Span
 		Descs []RangeDescriptor
 	}
-	// WriteTooOldError: a newer committed version lies at Actual. The batch may be retried
+	// WriteTooOldError means that a newer committed version is at Actual. The batch may be retried
 	// above it after a refresh.
 	WriteTooOldError struct {
 		Key    keys.Key
 		Actual hlc.Timestamp
 	}
-	// UncertaintyError: a version lies in the uncertainty interval; read again at or above Existing.
+	// UncertaintyError means that a version is in the uncertainty interval; read again at or above Existing.
 	UncertaintyError struct {
 		Key            keys.Key
 		Read, Existing hlc.Timestamp
 	}
-	// RetryError: the transaction must be run again from its start (or its statement, in
+	// RetryError means that the transaction must be run again from its start (or its statement, in
 	// READ COMMITTED).
 	RetryError struct {
 		Reason RetryReason
 		Detail string
 	}
-	// AbortedError: somebody aborted the transaction.
+	// AbortedError means that somebody aborted the transaction.
 	AbortedError struct{ Reason string }
-	// DeadlockError: the transaction was chosen to break a deadlock.
+	// DeadlockError means that the transaction was chosen to break a deadlock.
 	DeadlockError struct{ Detail string }
-	// ConditionFailedError: a key that must be absent is there.
+	// ConditionFailedError means that a key that must be absent is there.
 	ConditionFailedError struct {
 		Key    keys.Key
 		Actual []byte
 	}
-	// LockConflictError: NOWAIT met a lock, or LockTimeout ran out (Waited > 0).
+	// LockConflictError means that NOWAIT met a lock, or LockTimeout ran out (Waited > 0).
 	LockConflictError struct {
 		Key    keys.Key
 		Holder TxnID
 		Waited time.Duration
 	}
-	// AmbiguousError: nobody can say whether the write happened (S12).
+	// AmbiguousError means that nobody can say whether the write happened (S12).
 	AmbiguousError struct{ Detail string }
-	// CommandExpiredError: the range does not remember the command, and has forgotten commands that
+	// CommandExpiredError means that the range does not remember the command, and has forgotten commands that
 	// were issued (see Header.CommandIssuedAt) as late as DedupLowWater: an earlier try of it may have been
 	// applied (S12). This try was not.
 	CommandExpiredError struct {
 		RangeID                 keys.RangeID
 		IssuedAt, DedupLowWater int64 // wall nanoseconds
 	}
-	// BelowGCThresholdError: the timestamp lies at or below what was collected (S25).
+	// BelowGCThresholdError means that the timestamp is at or below what was collected (S25).
 	BelowGCThresholdError struct{ Timestamp, Threshold hlc.Timestamp }
-	// DiskFullError: a node has less free space than its reserve (SQLSTATE 53100); MinBytes 0: another
+	// DiskFullError means that a node has less free space than its reserve (SQLSTATE 53100); MinBytes 0: another
 	// node than the one that answers.
 	DiskFullError struct {
 		Node                keys.NodeID
 		FreeBytes, MinBytes int64
 	}
-	// UnavailableError: no quorum, or no leaseholder, answered in time.
+	// UnavailableError means that no quorum, or no leaseholder, answered in time.
 	UnavailableError struct {
 		RangeID keys.RangeID
 		Waited  time.Duration
 		Detail  string
 	}
-	// InvalidRequestError: the request breaks the API or a limit. It is a defect or bad input, unless
+	// InvalidRequestError means that the request breaks the API or a limit. It is a defect or bad input, unless
 	// Limit is set.
 	InvalidRequestError struct {
 		Detail string
@@ -95,6 +95,7 @@ type (
 // Limit says whose limit a request exceeds, where that is no defect.
 type Limit uint8
 
+// The values of Limit.
 const (
 	NoLimit     Limit = iota
 	OwnLimit          // the transaction's: a smaller one succeeds
@@ -104,6 +105,7 @@ const (
 // RetryReason says why a transaction must be run again.
 type RetryReason uint8
 
+// The values of RetryReason.
 const (
 	RetrySerializable   RetryReason = iota // its timestamp moved and its reads can't be refreshed
 	RetryWriteTooOld                       // a newer version under a write (snapshot isolation)
