@@ -371,7 +371,10 @@ func (s *Service) onJoin(ctx context.Context, _ keys.NodeID, payload []byte) ([]
 	// REQUIRES: S30. The version is read after the entry is written: see version.go.
 	v, err := s.admissible(ctx, reads)
 	if err != nil {
-		// The node never learns this ID. Its entry would keep the version from rising.
+		// The node never learns this ID. Its entry would keep the version from rising. The error may be
+		// that the node has stopped waiting.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), callTimeout)
+		defer cancel()
 		return nil, errors.Join(err, s.dir.SetState(ctx, s.sender, id, Decommissioned))
 	}
 	s.spread(n)

@@ -207,6 +207,8 @@ type NodeVersions struct {
 	Node   keys.NodeID
 	Reads  clusterversion.Range
 	Active clusterversion.Version
+	// Refusal is the error that the node answered with, if any.
+	Refusal string
 }
 
 // ask asks nodes for their versions, all at once. Unless require is zero, a node answers with a range
@@ -221,6 +223,9 @@ func (g *VersionGate) ask(ctx context.Context, nodes []keys.NodeID, require clus
 		calls.Go(func() {
 			v, err := g.call(ctx, id, versions{Required: require}.encode())
 			if err != nil {
+				if _, answered := errors.AsType[*rpc.RemoteError](err); answered || id == g.cfg.Self {
+					out[i].Refusal = err.Error()
+				}
 				g.cfg.Logger.Debug("a node did not answer about its versions", "peer", id, "require", require, "err", err)
 				return
 			}
@@ -248,7 +253,10 @@ func (g *VersionGate) call(ctx context.Context, id keys.NodeID, request []byte) 
 	return decodeVersions(reply)
 }
 
-const reasonHeld = "an operator holds the version: ALTER CLUSTER VERSION RELEASE lets it rise"
+const (
+	reasonHeld   = "an operator holds the version: ALTER CLUSTER VERSION RELEASE lets it rise"
+	reasonRising = "the stores are taking the next version: if that lasts, the log names the node that can't"
+)
 
 // obstacles names the nodes that have not said that they read v; empty if all have.
 func obstacles(nodes []NodeVersions, v clusterversion.Version) string {
@@ -258,6 +266,8 @@ func obstacles(nodes []NodeVersions, v clusterversion.Version) string {
 	var out []string
 	for _, n := range nodes {
 		switch {
+		case n.Refusal != "":
+			out = append(out, fmt.Sprintf("node %d can't take version %d: %s", n.Node, v, n.Refusal))
 		case n.Active == 0:
 			out = append(out, fmt.Sprintf("node %d does not answer: start it, or decommission it", n.Node))
 		case !n.Reads.Contains(v):
@@ -307,6 +317,9 @@ func (g *VersionGate) Status(ctx context.Context) (VersionStatus, error) {
 			s.Reason = reasonHeld
 		}
 		s.Reason = cmp.Or(s.Reason, obstacles(s.Nodes, rec.Active+1))
+		if rec.Required > rec.Active {
+			s.Reason = cmp.Or(s.Reason, reasonRising)
+		}
 	}
 	return s, nil
 }

@@ -3,6 +3,7 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"math/rand/v2"
 	"testing"
@@ -46,6 +47,9 @@ type gateNode struct {
 func (n *gateNode) Send(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchResponse, error) {
 	if n.before != nil {
 		n.before(ba.Requests[0])
+	}
+	if err := ctx.Err(); err != nil {
+		return nil, err
 	}
 	return n.kv.Send(ctx, ba)
 }
@@ -248,7 +252,7 @@ func TestHoldAllowsARollback(t *testing.T) {
 		status, err := a.gate.Status(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, VersionStatus{Active: 1, Required: 1, Held: true, Reason: reasonHeld,
-			Nodes: []NodeVersions{{1, newBinary, 1}, {2, newBinary, 1}, {3, oldBinary, 1}}}, status)
+			Nodes: []NodeVersions{{1, newBinary, 1, ""}, {2, newBinary, 1, ""}, {3, oldBinary, 1, ""}}}, status)
 
 		require.NoError(t, c.restart(newBinary))
 		require.NoError(t, c.gate.Hold(t.Context(), false))
@@ -315,5 +319,34 @@ func TestVersionSurvivesItsRecord(t *testing.T) {
 		require.ErrorIs(t, d.restart(oldBinary), clusterversion.ErrOutside, "a has not learned of version 2, but requires it")
 		require.Empty(t, a.step())
 		requireVersion(t, 2, a, b)
+	})
+}
+
+func TestAbandonedJoinDoesNotKeepTheVersion(t *testing.T) {
+	upgraded(t, func(t *testing.T, a, b, _, _ *gateNode) {
+		ctx, giveUp := context.WithCancel(t.Context())
+		a.once(func(r kv.Request) bool {
+			_, entered := a.service.dir.Get(4)
+			return entered
+		}, giveUp)
+		_, err := a.service.onJoin(ctx, 0, encodeJoin(NodeInfo{Addr: "d"}, newBinary))
+		require.ErrorIs(t, err, context.Canceled)
+		require.Empty(t, b.step())
+		requireVersion(t, 2, b)
+	})
+}
+
+func TestStoreThatCannotTakeTheVersionIsNamed(t *testing.T) {
+	upgraded(t, func(t *testing.T, a, _, c, _ *gateNode) {
+		c.ep.Handle(rpc.MethodClusterVersion, func(ctx context.Context, from keys.NodeID, payload []byte) ([]byte, error) {
+			if req, _ := decodeVersions(payload); req.Required != 0 {
+				return nil, errors.New("no space left on device")
+			}
+			return c.local.onVersion(ctx, from, payload)
+		})
+		require.Regexp(t, "^node 3 can't take version 2: .*no space left on device", a.step())
+		status, err := a.gate.Status(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, reasonRising, status.Reason)
 	})
 }
