@@ -57,7 +57,7 @@ func timestamp(c *wire.Codec, n wire.Number, t *hlc.Timestamp) {
 
 func txnID(c *wire.Codec, n wire.Number, id *TxnID) bool { return wire.Fixed(c, n, id[:]) }
 
-func span(c *wire.Codec, n wire.Number, s *keys.Span) {
+func span(c *wire.Codec, n wire.Number, s *keys.Span) { //nolint:unparam // the caller declares the field's number
 	wire.NonEmpty(c, n, func(c *wire.Codec) { spanFields(s, c) })
 }
 

@@ -122,7 +122,7 @@ func (r *voteRequest) fields(c *wire.Codec) {
 	wire.Int(c, 10, &r.token.term)
 }
 
-func (r *voteRequest) encode(b []byte) []byte { return wire.Encode(b, r.fields) }
+func (r *voteRequest) encode(b []byte) []byte { return wire.Encode(b, r.fields) } //nolint:unparam // all messages have this method
 func (r *voteRequest) decode(b []byte) error  { return wire.Decode(b, errDamaged, r.fields) }
 
 type voteResponse struct {
@@ -137,7 +137,7 @@ func (r *voteResponse) fields(c *wire.Codec) {
 	wire.Int(c, 3, &r.limit)
 }
 
-func (r *voteResponse) encode(b []byte) []byte { return wire.Encode(b, r.fields) }
+func (r *voteResponse) encode(b []byte) []byte { return wire.Encode(b, r.fields) } //nolint:unparam // all messages have this method
 func (r *voteResponse) decode(b []byte) error  { return wire.Decode(b, errDamaged, r.fields) }
 
 // timeoutNowRequest asks the target of a transfer to campaign.
