@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -85,13 +86,8 @@ func (e *engine) checkManifest(desc *pebble.DBDesc) error {
 	damaged := func(format string, args ...any) error {
 		return &DamagedError{Dir: e.opts.Dir, Path: path, holds: "which lists the files of all ranges of this store", Err: fmt.Errorf(format, args...)}
 	}
-	if !desc.Exists {
-		// Pebble marks the format only after the first manifest. It would start empty here.
-		if desc.FormatMajorVersion != pebble.FormatDefault {
-			path = fs.PathJoin(e.opts.Dir, manifestPrefix+"*")
-			return damaged("the file marker.manifest.* that names it is missing")
-		}
-		return nil
+	if err := e.checkMarkers(desc); err != nil || !desc.Exists {
+		return err
 	}
 	data, err := readManifest(fs, path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -113,6 +109,27 @@ func (e *engine) checkManifest(desc *pebble.DBDesc) error {
 		return damaged("the record at byte %d can't be read, but a later one can", readable)
 	}
 	return nil
+}
+
+// checkMarkers looks for the two files that name the manifest and the format. Without the first, Pebble
+// starts empty and deletes all tables. A new engine gets the first, then the second, and then tables.
+func (e *engine) checkMarkers(desc *pebble.DBDesc) error {
+	names, err := e.opts.FS.List(e.opts.Dir)
+	if err != nil {
+		return err
+	}
+	hasFormat := desc.FormatMajorVersion != pebble.FormatDefault
+	hasTables := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".sst") })
+	var missing string
+	switch {
+	case !desc.Exists && (hasFormat || hasTables):
+		missing = "marker.manifest.*"
+	case !hasFormat && hasTables:
+		missing = "marker.format-version.*"
+	default:
+		return nil
+	}
+	return &DamagedError{Dir: e.opts.Dir, Path: e.opts.FS.PathJoin(e.opts.Dir, missing), Err: errors.New("it is missing")}
 }
 
 func readManifest(fs FS, path string) ([]byte, error) {

@@ -115,3 +115,20 @@ func TestLongManifestIsWhole(t *testing.T) {
 	require.NoError(t, err)
 	require.Greater(t, synced, int64(64<<10))
 }
+
+func TestTablesWithoutMarkersAreKept(t *testing.T) {
+	fs, dir, _ := stateWithEdits(t)
+	names, err := fs.List(dir)
+	require.NoError(t, err)
+	aside := func(from, to string) {
+		for _, name := range names {
+			if strings.HasPrefix(name, "marker.") {
+				require.NoError(t, fs.Rename(fs.PathJoin(from, name), fs.PathJoin(to, name)))
+			}
+		}
+	}
+	aside(dir, "/")
+	require.ErrorContains(t, readFlushed(t, fs, dir, "no markers"), dir+"/marker.manifest.* is damaged: it is missing")
+	aside("/", dir)
+	require.NoError(t, readFlushed(t, fs, dir, "the markers are back"))
+}
