@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -170,5 +171,26 @@ func TestNamingRanges(t *testing.T) {
 			assert.ErrorIs(t, got, c.err, name)
 		}
 		require.Nil(t, n.namingRanges(nil), "without a callback, an engine that fails must panic")
+	})
+}
+
+func TestDataWithoutAnIdentityIsKept(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var cfg Config
+		nodes, net := startVirtual(t, func(c *Config) { cfg = *c }, 0)
+		write(t, nodes[0], keys.TablePrefix(100), "v")
+		log := nodes[0].Engines.Log.Dir()
+		nodes[0].Close()
+		nodes[0] = nil
+		require.NoError(t, errors.Join(cfg.FS.RemoveAll(log), cfg.FS.Remove(log+".newest")))
+
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		cfg.Listen = func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (Network, error) {
+			return net.Listen("again"), nil
+		}
+		_, err := Open(ctx, cfg)
+		require.ErrorIs(t, err, storage.ErrRolledBack)
+		require.ErrorContains(t, err, "Put log back")
 	})
 }

@@ -143,7 +143,7 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 		return nil, err
 	}
 	local := cluster.NewLocal(n.Engines.Log)
-	if err := errors.Join(local.Load(), local.LoadVersion(cfg.Reads)); err != nil {
+	if err := errors.Join(local.Load(), local.LoadVersion(cfg.Reads), checkOwner(local, n.Engines.State)); err != nil {
 		return nil, fmt.Errorf("host: the store in %s: %w", cfg.Dir, err)
 	}
 	if n.Directory, err = cluster.OpenDirectory(local); err != nil {
@@ -184,6 +184,25 @@ func Open(ctx context.Context, cfg Config) (_ *Node, err error) {
 	n.done.Go(func() { n.Versions.Run(run) })
 	n.service = cluster.StartService(n.Directory, n.Net, n.Identity, self, n.Sender, cfg.Log, cfg.Join...)
 	return n, nil
+}
+
+// checkOwner refuses a store that has data but no identity. A node gets its identity before any data,
+// so the log engine has lost it. The node would join as a new one, and replace what may be the last
+// copy of that data (SAFETY S18).
+func checkOwner(local *cluster.Local, state *storage.StateEngine) error {
+	if _, member, err := local.Identity(); err != nil || member {
+		return err
+	}
+	it, err := state.NewIter(storage.IterOptions{})
+	if err != nil {
+		return err
+	}
+	hasData := it.First()
+	if err := it.Close(); err != nil || !hasData {
+		return err
+	}
+	return fmt.Errorf("%w: its folder state has data, but its folder log does not say which node it is. Put log back; or, %s",
+		storage.ErrRolledBack, storage.WhatHelps)
 }
 
 // namingRanges adds to an error about a damaged file which ranges have data in it. Until the store is
