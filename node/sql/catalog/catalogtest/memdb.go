@@ -30,9 +30,13 @@ type version struct {
 
 // DB implements catalog.DB.
 type DB struct {
-	mu    sync.Mutex
-	data  map[string][]version // newest last
-	clock hlc.Timestamp
+	mu   sync.Mutex
+	data map[string][]version // newest last
+
+	// The clock has its own lock. A manager calls Now with its mutex held, and Commit takes that
+	// mutex under mu when it asks for the deadline.
+	clockMu sync.Mutex
+	clock   hlc.Timestamp
 }
 
 // New returns an empty database.
@@ -40,12 +44,8 @@ func New() *DB { return &DB{data: map[string][]version{}} }
 
 // Now implements catalog.DB.
 func (d *DB) Now() hlc.Timestamp {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.tick()
-}
-
-func (d *DB) tick() hlc.Timestamp {
+	d.clockMu.Lock()
+	defer d.clockMu.Unlock()
 	now := hlc.Timestamp{WallNanos: time.Now().UnixNano()}
 	if !d.clock.Less(now) {
 		now = d.clock.Next()
@@ -92,7 +92,7 @@ func (d *DB) Increment(_ context.Context, key keys.Key, delta int64) (int64, err
 	for i := range b {
 		b[7-i] = byte(n >> (8 * i))
 	}
-	d.data[string(key)] = append(d.data[string(key)], version{d.tick(), b})
+	d.data[string(key)] = append(d.data[string(key)], version{d.Now(), b})
 	return n, nil
 }
 
@@ -183,7 +183,7 @@ func (t *Txn) Get(_ context.Context, key keys.Key, lock bool) (kv.GetResponse, e
 }
 
 func (t *Txn) refresh() error {
-	to := t.db.tick()
+	to := t.db.Now()
 	if t.iso == kv.ReadCommitted {
 		t.ts = to
 		return nil
