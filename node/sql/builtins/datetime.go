@@ -190,7 +190,7 @@ func intervalFuncs(r *registry) {
 		return iv(pgtime.JustifyDays(a[0].Interval()))
 	}, "interval_justify_days")
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		return types.NewInterval(pgtime.JustifyInterval(a[0].Interval())), nil
+		return iv(pgtime.JustifyInterval(a[0].Interval()))
 	}, "interval_justify_interval")
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 		return iv(pgtime.ApplyIntervalTypmod(a[0].Interval(), int32(a[1].Int())))

@@ -210,17 +210,13 @@ func JustifyDays(v Interval) (Interval, error) {
 }
 
 // JustifyInterval is justify_interval: JustifyHours and JustifyDays, with one sign for all parts.
-func JustifyInterval(v Interval) Interval {
-	if v.Days > 0 && v.Micros > 0 || v.Days < 0 && v.Micros < 0 {
-		m := int64(v.Months) + int64(v.Days/30)
-		v.Days %= 30
-		v.Months = int32(m)
+func JustifyInterval(v Interval) (Interval, error) {
+	days := int64(v.Days) + v.Micros/MicrosPerDay
+	months := int64(v.Months) + days/30
+	if months != int64(int32(months)) {
+		return v, errIntervalRange()
 	}
-	days := v.Micros / MicrosPerDay
-	v.Micros -= days * MicrosPerDay
-	v.Days += int32(days)
-	v.Months += v.Days / 30
-	v.Days %= 30
+	v.Months, v.Days, v.Micros = int32(months), int32(days%30), v.Micros%MicrosPerDay
 	if v.Months > 0 && (v.Days < 0 || v.Days == 0 && v.Micros < 0) {
 		v.Days += 30
 		v.Months--
@@ -235,7 +231,7 @@ func JustifyInterval(v Interval) Interval {
 		v.Micros -= MicrosPerDay
 		v.Days++
 	}
-	return v
+	return v, nil
 }
 
 // TimestampAge is age(later, earlier): years, months and days apart.
