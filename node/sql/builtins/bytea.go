@@ -89,6 +89,7 @@ func byteaFuncs(r *registry) {
 		b[a[1].Int()] = byte(a[2].Int())
 		return types.NewBytes(b), nil
 	}, "byteaSetByte")
+	r.fn(getBit, "byteaGetBit")
 	r.fn(encodeBytes, "binary_encode")
 	r.fn(decodeBytes, "binary_decode")
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
@@ -107,6 +108,15 @@ func byteaFuncs(r *registry) {
 		}
 		return types.NewBytes([]byte(a[0].Str())), nil
 	}, "pg_convert_to")
+}
+
+// getBit counts bytes from the left, and the bits of a byte from the least significant one.
+func getBit(_ *EvalContext, a []types.Datum) (types.Datum, error) {
+	b, n := a[0].Bytes(), a[1].Int()
+	if bits := int64(len(b)) * 8; n < 0 || n >= bits {
+		return types.Null, pgerror.New(pgerrcode.ArraySubscriptError, "index %d out of valid range, 0..%d", n, bits-1)
+	}
+	return integer(int(b[n/8] >> (n % 8) & 1))
 }
 
 func onlyUTF8(name string) error {
