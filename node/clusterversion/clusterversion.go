@@ -19,12 +19,15 @@ const (
 	Baseline Version = 1
 	// NumberedStatus gives numbered fields to the status that stores exchange (rpc.MethodStatus).
 	NumberedStatus Version = 2
+	// SQLObjects adds foreign keys, more kinds of indexes, types, functions, views and other SQL objects to
+	// the catalog. See catalog.NeedsVersion.
+	SQLObjects Version = 3
 )
 
 // The oldest and the newest version that this binary reads.
 const (
 	Oldest = Baseline
-	Latest = NumberedStatus
+	Latest = SQLObjects
 )
 
 // Range is the versions that a binary reads, Min and Max included.

@@ -252,7 +252,7 @@ func (s *Server) startSQL(n *host.Node) (*sqlLayer, error) {
 	l := &sqlLayer{info: &clusterInfo{n: n}}
 	db := session.CatalogDB{DB: n.DB, Clock: n.Clock, Sender: n.Sender}
 	l.catalog = catalog.NewManager(catalog.Config{DB: db, Node: n.Identity.Node, KeepDropped: s.cfg.GCTTL, Collectable: n.Store.Collectable, SpaceShort: n.Store.SpaceShort, Logger: s.cfg.Log, Registerer: s.reg,
-		Live: n.Agent.Live, OnPublish: func() { tellSchemaChange(n) }})
+		Live: n.Agent.Live, ClusterVersion: n.Versions.Active, OnPublish: func() { tellSchemaChange(n) }})
 	n.Net.Handle(rpc.MethodSQLSchema, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
 		l.catalog.Nudge()
 		return nil, nil

@@ -55,6 +55,7 @@ func startSQL(h *host.Node, log *slog.Logger) (*sqlLayer, error) {
 	db := session.CatalogDB{DB: h.DB, Clock: h.Clock, Sender: h.Sender}
 	l := &sqlLayer{catalog: catalog.NewManager(catalog.Config{
 		DB: db, Node: h.Identity.Node, Live: h.Agent.Live, Logger: log, KeepDropped: 2 * time.Second, Collectable: h.Store.Collectable,
+		ClusterVersion: h.Versions.Active,
 		OnPublish: func() {
 			for _, id := range h.Directory.Nodes() {
 				if id != h.Identity.Node {

@@ -121,6 +121,9 @@ func (c *Collection) wroteName(n Name) {
 // Create stores a new descriptor under its name, and reports false if that is taken. The
 // caller has set ID, name and parents.
 func (c *Collection) Create(ctx context.Context, d Descriptor) (bool, error) {
+	if err := c.m.RequireVersion(NeedsVersion(d)); err != nil {
+		return false, err
+	}
 	h := d.Head()
 	if ok, err := c.AddName(ctx, nameOf(d), Entry{Kind: d.Kind(), ID: h.ID}); err != nil || !ok {
 		return ok, err
@@ -257,6 +260,9 @@ func (c *Collection) Write(ctx context.Context, d Descriptor) error {
 	h := d.Head()
 	if !c.created[h.ID] && c.base[h.ID] == 0 {
 		panic("catalog: Write of a descriptor that Mutable did not return") // a bug
+	}
+	if err := c.m.RequireVersion(NeedsVersion(d)); err != nil {
+		return err
 	}
 	if h.State != DescDropped {
 		if err := c.depend(ctx, d, c.needed[h.ID]); err != nil {

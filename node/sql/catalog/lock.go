@@ -354,6 +354,9 @@ func (m *Manager) drain(ctx context.Context, req *lockRequest) (hlc.Timestamp, e
 // is still the one that committed at since. It commits at or after notBefore. If others lock the descriptor for as
 // long as wait (0: no limit) or until ctx ends, it fails with errKeyLocked, and nothing has changed.
 func (m *Manager) publish(ctx context.Context, d Descriptor, since, notBefore hlc.Timestamp, version uint64, wait time.Duration) (ok bool, err error) {
+	if err := m.RequireVersion(NeedsVersion(d)); err != nil {
+		return false, err
+	}
 	h := d.Head()
 	h.DefinedAt = h.validFrom(since)
 	h.Defined, h.Version = h.defined(), version

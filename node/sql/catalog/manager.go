@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/prometheus/client_golang/prometheus"
@@ -33,7 +34,9 @@ type Config struct {
 	Collectable func() hlc.Timestamp
 	// SpaceShort reports whether a disk is nearly full: nothing that was dropped is kept then. nil: never.
 	SpaceShort func() bool
-	Registerer prometheus.Registerer
+	// ClusterVersion returns the active cluster version; nil: the latest.
+	ClusterVersion func() clusterversion.Version
+	Registerer     prometheus.Registerer
 }
 
 // Manager is a node's cache of descriptors and its promise about them (see leaseRecord).
@@ -98,6 +101,9 @@ func NewManager(cfg Config) *Manager {
 	}
 	if cfg.SpaceShort == nil {
 		cfg.SpaceShort = func() bool { return false }
+	}
+	if cfg.ClusterVersion == nil {
+		cfg.ClusterVersion = func() clusterversion.Version { return clusterversion.Latest }
 	}
 	m := &Manager{
 		cfg: cfg, wake: make(chan struct{}, 1), gc: make(chan struct{}, 1), syncing: make(chan struct{}, 1),

@@ -1,0 +1,57 @@
+package catalog
+
+import (
+	"slices"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/atolldb/atoll/node/clusterversion"
+	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/types"
+)
+
+// NeedsVersion names a feature of a descriptor that binaries before clusterversion.SQLObjects do not
+// know; "" if it has none. Such a binary skips unknown fields: it would write rows without checking a
+// foreign key, and drop the key when it changes the table (SAFETY S30).
+func NeedsVersion(d Descriptor) string {
+	switch d := d.(type) {
+	case *Database, *Schema, *Sequence, *Role:
+		return ""
+	case *Table:
+		return d.needsVersion()
+	default:
+		return "a " + kindWord(d.Kind())
+	}
+}
+
+func (t *Table) needsVersion() string {
+	switch {
+	case slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Kind == ForeignKeyConstraint }):
+		return "a foreign key"
+	case slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Deferrable }):
+		return "a deferrable constraint"
+	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.Predicate != "" }):
+		return "a partial index"
+	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.NullsNotDistinct }):
+		return "NULLS NOT DISTINCT"
+	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Generated != "" }):
+		return "a generated column"
+	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type.OID >= types.OID(FirstUserID) }):
+		return "a column of a user-defined type"
+	}
+	return ""
+}
+
+// RequireVersion refuses a feature, with 55000, until clusterversion.SQLObjects is active. An empty
+// feature is never refused.
+func (m *Manager) RequireVersion(feature string) error {
+	if feature == "" {
+		return nil
+	}
+	active := m.cfg.ClusterVersion()
+	if active >= clusterversion.SQLObjects {
+		return nil
+	}
+	return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "%s needs cluster version %d, and version %d is active", feature, clusterversion.SQLObjects, active).
+		WithHint("Finish the update of all nodes. atoll.cluster_version says why the version does not rise.")
+}
