@@ -285,7 +285,8 @@ func (c *conn) ParameterStatus(name, value string) {
 // Notice implements Notifier.
 func (c *conn) Notice(n *frontend.Notice) {
 	c.notify(&pgproto3.NoticeResponse{Severity: n.Severity, SeverityUnlocalized: n.Severity, Code: n.Code,
-		Message: n.Message, Detail: n.Detail, Hint: n.Hint})
+		Message: n.Message, Detail: n.Detail, Hint: n.Hint, Where: n.Where, SchemaName: n.Schema,
+		TableName: n.Table, ColumnName: n.Column, DataTypeName: n.DataType, ConstraintName: n.Constraint})
 }
 
 // maxNotices bounds what one statement may raise; the rest is dropped.

@@ -122,6 +122,7 @@ func errorResponse(e *pgerror.Error) *pgproto3.ErrorResponse {
 		Severity: severity, SeverityUnlocalized: severity, Code: e.Code, Message: e.Message,
 		Detail: e.Detail, Hint: e.Hint, Position: int32(e.Position), SchemaName: e.Schema,
 		TableName: e.Table, ColumnName: e.Column, DataTypeName: e.DataType, ConstraintName: e.Constraint,
+		Where: e.Where, InternalQuery: e.InternalQuery, InternalPosition: int32(e.InternalPosition),
 	}
 }
 

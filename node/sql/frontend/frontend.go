@@ -61,6 +61,8 @@ type Notifier interface {
 // Notice is a NoticeResponse.
 type Notice struct {
 	Severity, Code, Message, Detail, Hint string
+	// The rest is as in pgerror.Error. Only RAISE sets it.
+	Where, Schema, Table, Column, DataType, Constraint string
 }
 
 // Session is one client's session. Only Cancel may be called while another method runs.

@@ -1,7 +1,10 @@
 // Package pgerror is the error that a SQL client sees: PostgreSQL's fields.
 package pgerror
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+)
 
 // Error carries the fields of an ErrorResponse. Package pgwire maps every other error
 // to one (sqlstate.go there is the only place that does).
@@ -17,7 +20,12 @@ type Error struct {
 	Column     string
 	DataType   string
 	Constraint string
-	cause      error
+	// Where is the CONTEXT field: a line for each routine that was running, the innermost first.
+	Where string
+	// InternalQuery is the routine's statement that failed, InternalPosition the position in it.
+	InternalQuery    string
+	InternalPosition int
+	cause            error
 }
 
 // New returns an error with a SQLSTATE.
@@ -54,3 +62,26 @@ func (e *Error) Error() string { return fmt.Sprintf("%s (SQLSTATE %s)", e.Messag
 
 // Unwrap returns the cause.
 func (e *Error) Unwrap() error { return e.cause }
+
+// Amend returns a copy of the *Error in err that change has altered: errors may be shared. An error of another
+// kind stays as it is.
+func Amend(err error, change func(*Error)) error {
+	e, ok := errors.AsType[*Error](err)
+	if !ok {
+		return err
+	}
+	c := *e
+	if err != error(e) { //nolint:errorlint // asks whether something wraps e
+		c.cause = err
+	}
+	change(&c)
+	return &c
+}
+
+// AddContext adds a line to the CONTEXT field.
+func (e *Error) AddContext(line string) {
+	if e.Where != "" {
+		e.Where += "\n"
+	}
+	e.Where += line
+}
