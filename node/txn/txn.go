@@ -51,6 +51,8 @@ type Txn struct {
 	startSeq int32
 	// newestStep is the newest stepSeq, also while reads see less.
 	newestStep int32
+	// nestedSeq is at or above all writes of nested statements that have ended; see Overwritten.
+	nestedSeq int32
 	// savepoints are the sequence numbers of those that may be rolled back to, views those that open cursors
 	// see the writes as of.
 	savepoints, views []int32

@@ -115,7 +115,7 @@ func (c *Collection) RemoveName(ctx context.Context, n Name) error {
 
 func (c *Collection) wroteName(n Name) {
 	c.names = true
-	c.schemas = c.schemas || n.Class == ClassSchema
+	c.schemas = c.schemas || n.Class == ClassSchema || n.Class == ClassFunction // nodes remember where there were none
 }
 
 // Create stores a new descriptor under its name, and reports false if that is taken. The
@@ -363,6 +363,6 @@ func (c *Collection) Rename(ctx context.Context, d Descriptor, n Name) (bool, er
 		return false, err
 	}
 	h := d.Head()
-	h.Name, h.Database, h.Schema = n.Name, n.Database, n.Schema
+	h.Name, h.Database, h.Schema = n.identifier(), n.Database, n.Schema
 	return true, c.Write(ctx, d)
 }

@@ -42,6 +42,8 @@ func Decode(b []byte) (Descriptor, error) {
 		d = &View{}
 	case KindRole:
 		d = &Role{}
+	case KindFunction:
+		d = &Function{}
 	default:
 		return nil, fmt.Errorf("catalog: descriptor kind %d is not known; this node may be older than the data", b[1])
 	}
@@ -79,6 +81,8 @@ func descriptorFields(d Descriptor, c *wire.Codec) {
 	case *Database:
 		d.fields(c)
 	case *Table:
+		d.fields(c)
+	case *Function:
 		d.fields(c)
 	case *Sequence:
 		d.fields(c)

@@ -25,6 +25,7 @@ func TestFixtures(t *testing.T) {
 		"Sequence": func() Descriptor { return new(Sequence) },
 		"View":     func() Descriptor { return new(View) },
 		"Role":     func() Descriptor { return new(Role) },
+		"Function": func() Descriptor { return new(Function) },
 	} {
 		wiretest.Check(f, name, func(d *Descriptor) []byte { return Encode(*d) }, Decode, wiretest.SamplesOf(fresh, onlyStored)...)
 	}

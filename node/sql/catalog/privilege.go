@@ -44,6 +44,8 @@ func AllPrivileges(k Kind) Privilege {
 	switch k {
 	case KindDatabase:
 		return PrivCreate | PrivTemporary | PrivConnect
+	case KindFunction:
+		return PrivExecute
 	case KindSchema:
 		return PrivUsage | PrivCreate
 	case KindSequence:
@@ -56,6 +58,9 @@ func AllPrivileges(k Kind) Privilege {
 
 // PublicDefaults returns what PUBLIC may do with an object without an ACL.
 func PublicDefaults(k Kind) Privilege {
+	if k == KindFunction {
+		return PrivExecute
+	}
 	if k == KindDatabase {
 		return PrivTemporary | PrivConnect
 	}
@@ -266,6 +271,8 @@ func kindWord(k Kind) string {
 	switch k {
 	case KindDatabase:
 		return "database"
+	case KindFunction:
+		return "function"
 	case KindSchema:
 		return "schema"
 	case KindSequence:

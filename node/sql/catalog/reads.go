@@ -41,6 +41,14 @@ func (c *Collection) Running(reads map[ID]*Table) (done func()) {
 	return done
 }
 
+// Nest says that a statement with a snapshot of its own begins within the running one, until the caller calls leave.
+// It may write what the outer one only reads, so the transaction keeps all that either uses.
+func (c *Collection) Nest() (leave func()) {
+	outer := c.running
+	c.running, c.fresh = false, c.fresh[:0]
+	return func() { c.running, c.fresh = outer, c.fresh[:0] }
+}
+
 // StatementDone ends a statement, or says that others run before the rest of it. What only it has used
 // is given back, if it only read and if the next one has a snapshot of its own.
 func (c *Collection) StatementDone(onlyRead bool) {

@@ -87,6 +87,8 @@ func nameOf(d Descriptor) Name {
 	switch d.Kind() {
 	case KindDatabase:
 		n.Class = ClassDatabase
+	case KindFunction:
+		return FunctionName(h.Database, h.Schema, h.Name, d.(*Function).InputTypes())
 	case KindRole:
 		n.Class = ClassRole
 	case KindSchema:

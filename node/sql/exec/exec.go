@@ -61,6 +61,8 @@ type Context struct {
 	Virtual     VirtualRows
 	// MayRead reports whether errors may show a table's rows; nil: they may.
 	MayRead func(*catalog.Table) bool
+	// Overwritten is txn.Txn.Overwritten; nil: no statements run within this one.
+	Overwritten func(context.Context, keys.Key) (bool, error)
 	// NewRowID makes keys for tables without a primary key.
 	NewRowID func() int64
 	// CommitsNext says that the transaction commits right after this statement, and that the

@@ -357,6 +357,9 @@ func (t *tableWriter) insertRow(rt *runtime, p *pending, blind bool) error {
 // updateRow replaces a row: old and row have the table's shape. fresh are the entries of
 // the new row whose unique keys were read, if they changed.
 func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp, old, row []types.Datum) error {
+	if err := rt.stillCurrent(oldKey, "updated"); err != nil {
+		return err
+	}
 	var fresh []pending
 	var changed []entry
 	type change struct {
@@ -460,6 +463,9 @@ func (t *tableWriter) rewrite(rt *runtime, ic *rowio.IndexCodec, key, primary ke
 
 // deleteRow removes a row and its entries in all indexes.
 func (t *tableWriter) deleteRow(rt *runtime, key keys.Key, seen hlc.Timestamp, old []types.Datum) error {
+	if err := rt.stillCurrent(key, "deleted"); err != nil {
+		return err
+	}
 	for _, ic := range t.codec.Indexes {
 		if ic.Index.Primary {
 			if err := t.delete(rt, key, unchanged(seen)); err != nil {

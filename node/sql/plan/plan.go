@@ -48,11 +48,13 @@ type Context struct {
 	Literal func(location int32, t types.OID, v types.Datum)
 	// Memory is bind.Options.Memory.
 	Memory builtins.Memory
+	// Variables is bind.Options.Variables.
+	Variables bind.Variables
 }
 
 // bindOptions returns what the binder gets of it.
 func (pc *Context) bindOptions() bind.Options {
-	return bind.Options{Catalog: pc.Catalog, Env: pc.Env, Literal: pc.Literal, Memory: pc.Memory}
+	return bind.Options{Catalog: pc.Catalog, Env: pc.Env, Literal: pc.Literal, Memory: pc.Memory, Variables: pc.Variables}
 }
 
 // Plan is a bound and optimized statement. It is immutable, and may be run any number of

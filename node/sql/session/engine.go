@@ -327,6 +327,7 @@ func (e *Engine) beforeCommit(ctx context.Context, s *Session) error {
 	if s.view == nil {
 		return nil
 	}
+	s.afterNested()
 	if !s.tx.single() && (s.view.Changes() || s.view.Locks()) {
 		defer s.tx.kv.Latest()()
 	}

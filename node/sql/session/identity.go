@@ -69,7 +69,9 @@ func (f functions) TxnID() int64 {
 }
 
 // moreFollows reports whether the statement at hand is not all of its block.
-func (s *Session) moreFollows() bool { return !s.tx.commitAfter || s.tx.statements > 1 }
+func (s *Session) moreFollows() bool {
+	return !s.tx.commitAfter || s.tx.statements > 1 || s.tx.nestedCommand
+}
 
 // definer shows the session to package ddl. It implements ddl.Session.
 type definer struct {

@@ -26,6 +26,9 @@ type prepared struct {
 	paramTypes []types.OID // as the client fixed them; nil: there can be none
 	cmd        *command
 	planned
+	nested    bool      // a routine runs it
+	variables variables // of that routine; nil: there are none
+
 	users   int   // the client that prepared it, and portals
 	charged int64 // see prepareCharged
 	release func()
@@ -203,6 +206,10 @@ func (pt *portal) once(ctx context.Context, f func(context.Context) error) error
 // startStatement opens the block if there is none, and the next statement in it. commitAfter says that an
 // implicit transaction ends with it.
 func (s *Session) startStatement(ctx context.Context, commitAfter bool) error {
+	if s.nest.depth > 0 {
+		return nil // within has begun it
+	}
+	s.nest.begins()
 	t := s.kvTxn()
 	s.tx.statements++
 	s.tx.commitAfter = commitAfter && s.tx.implicit
@@ -274,6 +281,7 @@ func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64
 
 // statementDone gives back what the statement has used of the catalog, if it only read.
 func (s *Session) statementDone(onlyRead bool) {
+	s.afterNested()
 	if s.view != nil {
 		s.view.StatementDone(onlyRead)
 	}

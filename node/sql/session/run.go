@@ -2,7 +2,6 @@ package session
 
 import (
 	"context"
-	"time"
 
 	"github.com/jackc/pgerrcode"
 
@@ -41,6 +40,10 @@ func (p *prepared) replanIn(ctx context.Context, pc plan.Context) error {
 		return err
 	}
 	pc.NoParams = p.paramTypes == nil
+	if p.variables == nil && !p.nested && pc.NoParams {
+		p.variables = s.nest.variables
+	}
+	pc.Variables = p.variables
 	searched := s.catalogView().Search()
 	pc.Catalog = relations{s, searched}
 	pl, err := plan.Prepare(ctx, pc, p.st, p.paramTypes)
@@ -116,6 +119,9 @@ func (p *prepared) ensure(ctx context.Context) error {
 	if err != nil || fresh {
 		return err
 	}
+	if p.nested {
+		return p.replan(ctx)
+	}
 	next := *p
 	next.paramTypes = p.plan.ParamTypes
 	if err := next.replan(ctx); err != nil {
@@ -176,6 +182,7 @@ func sameColumns(a, b []frontend.Column) bool {
 // runningPlan is a plan that has started and may have more rows.
 type runningPlan struct {
 	s     *Session
+	plan  *plan.Plan
 	rows  *exec.Rows
 	batch *exec.Batch // not sent yet, from at on
 	at    int
@@ -201,26 +208,31 @@ func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, com
 	}
 	s.wrote(p.plan.Written)
 	s.nameUses(p.plan)
+	args, err := p.arguments(args)
+	if err != nil {
+		return nil, err
+	}
 	rows, err := exec.Run(ctx, s.execContext(ctx, args, commitsNext), p.plan)
 	if err != nil {
 		return nil, err
 	}
-	return &runningPlan{s: s, rows: rows}, nil
+	return &runningPlan{s: s, plan: p.plan, rows: rows}, nil
 }
 
 // execContext is what a statement runs in.
 func (s *Session) execContext(ctx context.Context, args []types.Datum, commitsNext bool) *exec.Context {
 	env := s.statementEnv(ctx)
 	names := env.Names.(*pgcatalog.Functions)
+	memory, started := s.budget()
 	return &exec.Context{
 		Txn: s.tx.kv, Params: args, LockTimeout: s.vars.duration("lock_timeout"),
 		MayRead: func(t *catalog.Table) bool { return s.mayRead(t, s.rights()) },
-		Memory:  s.statementMemory(),
+		Memory:  memory, Overwritten: s.tx.kv.Overwritten,
 		Temp:    s.eng.cfg.Temp,
 		Cores:   s.eng.cfg.Cores,
 		Virtual: virtualRows(names.Query), NewRowID: s.eng.newRowID, CommitsNext: commitsNext,
 		ReadCommitted: s.tx.isolation == kv.ReadCommitted, Snapshot: s.tx.kv.ReadTimestamp(),
-		Eval: &builtins.EvalContext{Ctx: ctx, Env: env, Statement: time.Now(), Session: functions{s}, Backends: functions{s},
+		Eval: &builtins.EvalContext{Ctx: ctx, Env: env, Statement: started, Session: functions{s}, Backends: functions{s},
 			Catalog: names, Sequences: s.sequenceValues()},
 	}
 }
@@ -237,6 +249,7 @@ func (e *Engine) newRowID() int64 { return catalog.NewRowID(e.cfg.Node) }
 func (e *runningPlan) send(ctx context.Context, out frontend.RowWriter, limit int64) (n int64, more bool, err error) {
 	out.BeforeLeaving(e.leaving)
 	defer e.s.catalogView().Running(nil)()
+	defer e.s.nest.runs(e.plan)()
 	if t := e.s.tx.kv; e.parked {
 		now := t.Enter(e.view)
 		defer t.Enter(now)

@@ -67,6 +67,7 @@ type Session struct {
 	viewActive atomic.Pointer[catalog.Collection] // view, for sessions that wait for what it holds
 	oldest     atomic.Int64                       // where the open transaction began to read, in nanoseconds; 0: none is open
 
+	nest  nesting
 	steps steps
 	holds holdings
 	trees int64 // charged for the text that is worked on

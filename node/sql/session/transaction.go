@@ -34,8 +34,10 @@ type transaction struct {
 	readOnlyNow bool // what readOnly is again when it no longer reads the past
 	pipelined   bool // a statement has ended, and the implicit block goes on
 	commitAfter bool // the implicit block ends with the statement that runs
-	started     time.Time
-	before      *assigned // the settings to go back to on ROLLBACK
+	// nestedCommand: a routine has changed the schema or locked a table, which counts as a statement of a block.
+	nestedCommand bool
+	started       time.Time
+	before        *assigned // the settings to go back to on ROLLBACK
 }
 
 type savepoint struct {
@@ -68,7 +70,7 @@ func (s *Session) begin(implicit bool) {
 
 // inBlock reports whether statements that need a transaction block may run. A string of several
 // statements is one; a pipeline is none, as in PostgreSQL.
-func (s *Session) inBlock() bool { return s.several || !s.tx.implicit }
+func (s *Session) inBlock() bool { return s.several || !s.tx.implicit || s.nest.depth > 0 }
 
 // mustBeAlone refuses a command that can't be part of a transaction block, or follow others in a
 // pipeline.
@@ -113,7 +115,9 @@ func (tx *transaction) waits() bool {
 }
 
 // single reports whether the transaction is that of one statement.
-func (tx *transaction) single() bool { return tx.commitAfter && tx.statements == 1 }
+func (tx *transaction) single() bool {
+	return tx.commitAfter && tx.statements == 1 && !tx.nestedCommand
+}
 
 func isolationLevel(name string) kv.Isolation {
 	switch name {

@@ -53,6 +53,8 @@ type Options struct {
 	Literal func(location int32, t types.OID, v types.Datum)
 	// Memory is what large literals are charged to while they are read; nil: nothing.
 	Memory builtins.Memory
+	// Variables resolves the names of a routine; nil: there are none.
+	Variables Variables
 	// written keeps expressions as they were written: nothing is computed, and nothing can be. See Definition.
 	written bool
 }
@@ -61,6 +63,7 @@ type Options struct {
 type Binder struct {
 	ctx    context.Context
 	st     *parser.Statement
+	own    *parser.Statement // st, except while stored text is read
 	opts   Options
 	nextID expr.ColID
 	params []types.OID // OIDUnknown: not known yet
@@ -123,7 +126,7 @@ func New(ctx context.Context, st *parser.Statement, opts Options) *Binder {
 	if opts.MaxParams == 0 {
 		opts.MaxParams = 65535
 	}
-	b := &Binder{ctx: ctx, st: st, opts: opts, nextID: 1}
+	b := &Binder{ctx: ctx, st: st, own: st, opts: opts, nextID: 1}
 	b.Result.Tables = map[catalog.ID]*catalog.Table{}
 	b.Result.Written = map[catalog.ID]*catalog.Table{}
 	for _, t := range opts.ParamTypes {

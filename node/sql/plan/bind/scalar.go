@@ -180,9 +180,10 @@ func (b *Binder) bindColumn(x *exprCtx, n *ast.ColumnRef) (expr.Expr, error) {
 				return b.wholeRow(it), nil
 			}
 		}
-		return nil, b.errorf(n.Location, pgerrcode.SyntaxError, "row expansion via \"*\" is not supported here")
+		return b.orVariable(parts, n.Location, nil, b.errorf(n.Location, pgerrcode.SyntaxError, "row expansion via \"*\" is not supported here"))
 	}
-	return b.columnRef(x.scope, parts, n.Location)
+	e, err := b.columnRef(x.scope, parts, n.Location)
+	return b.orVariable(parts, n.Location, e, err)
 }
 
 func (b *Binder) constant(n *ast.A_Const) (expr.Expr, error) {
@@ -224,6 +225,9 @@ func (b *Binder) constant(n *ast.A_Const) (expr.Expr, error) {
 }
 
 func (b *Binder) param(n *ast.ParamRef) (expr.Expr, error) {
+	if b.variables() != nil {
+		return b.variableParam(n.Number, n.Location)
+	}
 	if n.Number < 1 || int(n.Number) > b.opts.MaxParams {
 		return nil, b.errorf(n.Location, pgerrcode.UndefinedParameter, "there is no parameter $%d", n.Number)
 	}

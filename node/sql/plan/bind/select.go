@@ -143,7 +143,8 @@ func (b *Binder) star(sc *scope, n *ast.Node) ([]target, bool, error) {
 		return nil, false, err
 	}
 	if it == nil {
-		return nil, false, b.missingFrom(sc, alias, cr.Location)
+		out, err = b.variableStar(parts, cr.Location, b.missingFrom(sc, alias, cr.Location))
+		return out, true, err
 	}
 	for i := range it.cols {
 		if c := &it.cols[i]; !c.hidden {
