@@ -134,6 +134,9 @@ func (c *Collection) Create(ctx context.Context, d Descriptor) (bool, error) {
 	if err := c.placeCreated(ctx, d); err != nil {
 		return false, err
 	}
+	if s, ok := d.(*Sequence); ok {
+		s.Tracked = c.m.RequireVersion("a reverse edge") == nil
+	}
 	h.Version, h.Defined, h.State, h.ModTime = 1, 1, DescPublic, c.m.cfg.DB.Now()
 	if c.created == nil {
 		c.created = map[ID]bool{}
@@ -218,7 +221,7 @@ func (c *Collection) mutable(ctx context.Context, id ID, besideReaders bool) (De
 	}
 	c.base[id], c.defined[id] = h.Version, definitionOf(d)
 	if c.needed == nil {
-		c.needed = map[ID]map[ID]bool{}
+		c.needed = map[ID]map[Object]bool{}
 	}
 	if c.locked[id] == 0 {
 		c.changes(d.Copy(), h.validFrom(r.Version))
@@ -264,10 +267,8 @@ func (c *Collection) Write(ctx context.Context, d Descriptor) error {
 	if err := c.m.RequireVersion(NeedsVersion(d)); err != nil {
 		return err
 	}
-	if h.State != DescDropped {
-		if err := c.depend(ctx, d, c.needed[h.ID]); err != nil {
-			return err
-		}
+	if err := c.depend(ctx, d, c.needed[h.ID]); err != nil {
+		return err
 	}
 	if c.drafted(d) {
 		return c.putDraft(ctx, d)

@@ -241,6 +241,7 @@ func (s *Sequence) fields(c *wire.Codec) {
 	wire.Bool(c, 11, &s.Identity)
 	wire.Int(c, 12, &s.Storage)
 	wire.Sint(c, 13, &s.Base)
+	wire.Bool(c, 44, &s.Tracked)
 }
 
 func (v *View) fields(c *wire.Codec) {

@@ -39,7 +39,8 @@ type Collection struct {
 	base    map[ID]uint64           // version before this transaction's first write
 	conds   map[string]kv.Condition // of the first write of each key
 	changed map[ID]bool             // written, not created
-	needed  map[ID]map[ID]bool      // what each in base depended on before
+	needed  map[ID]map[Object]bool  // what each in base depended on before
+	edges   map[ID][]ID             // see putEdges
 	defined map[ID]definition       // of each in base, before
 	drafts  map[ID]bool             // may have a draft; see draft.go
 	loose   map[ID]bool             // see letGo
@@ -412,7 +413,7 @@ func (c *Collection) NeedsCleanup() { c.cleanup = true }
 func (c *Collection) Reset() {
 	c.releaseAll()
 	c.created, c.base, c.conds, c.changed, c.needed = nil, nil, nil, nil, nil
-	c.then, c.used = nil, nil
+	c.then, c.used, c.edges = nil, nil, nil
 	c.defined, c.drafts, c.loose, c.shared, c.regain = nil, nil, nil, nil, nil
 	c.names, c.schemas, c.cleanup, c.placed = false, false, false, false
 	for _, holder := range c.filling {

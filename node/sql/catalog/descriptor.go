@@ -370,6 +370,8 @@ type Sequence struct {
 	// Base: the newest value handed out is Base plus the integer at SequenceKey (absent: 0).
 	// It is Start-Increment, as they were when Storage was chosen.
 	Base int64
+	// Tracked: the sequence is newer than the last node that wrote no reverse edges (depend.go).
+	Tracked bool
 }
 
 // View is reserved.

@@ -96,6 +96,7 @@ const (
 	modeTable       = 12 // <table:4>                            -> nothing: LockUpdates locks it
 	holderTable     = 13 // <table:4>                            -> nothing: the holder of the schema lock locks it
 	draftTable      = 14 // <id:4> <transaction:16>              -> Encode, until the transaction commits: see draft.go
+	edgeTable       = 17 // <needed:4> <dependent:4>             -> format version: see depend.go
 	// FirstFreeSystemTable is for other packages that keep system data under keys.TablePrefix.
 	FirstFreeSystemTable = 20
 )

@@ -135,6 +135,9 @@ func (r *removal) step(ctx context.Context, c *Collection) (gone bool, err error
 	}
 	switch ix := t.IndexByID(r.index); {
 	case ix.State == StatePublic:
+		if err := c.CheckUnneeded(ctx, t, ix); err != nil {
+			return false, err
+		}
 		// The constraint stays in force until the index is gone.
 		r.lock.Complete, ix.State = true, StateWriteOnly
 	case ix.Unique && ix.State != StateDeleteOnly:

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgerrcode"
 
@@ -34,6 +35,9 @@ func (t *Table) needsVersion() string {
 		return "a partial index"
 	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.NullsNotDistinct }):
 		return "NULLS NOT DISTINCT"
+	case slices.ContainsFunc(t.Columns, func(c Column) bool { return strings.Contains(c.Default, pinPrefix) }),
+		slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return strings.Contains(c.Expr, pinPrefix) }):
+		return "an expression with a user-defined type or function"
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Generated != "" }):
 		return "a generated column"
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type.OID >= types.OID(FirstUserID) }):

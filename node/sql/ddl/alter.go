@@ -22,14 +22,12 @@ type alteration struct {
 	missing map[catalog.ColumnID]types.Datum                              // added columns' constant values
 	convert map[catalog.ColumnID]func([]types.Datum) (types.Datum, error) // changed types
 	primary bool                                                          // the primary index is rebuilt
-	drops   []ownedSequence                                               // to drop
 }
 
-// ownedSequence goes with its column.
-type ownedSequence struct {
-	seq     *catalog.Sequence
-	column  string
-	cascade bool
+// newAlteration begins to change a table that is locked.
+func (x *Executor) newAlteration(t *catalog.Table) *alteration {
+	return &alteration{tableBuilder: tableBuilder{x: x, t: t}, old: t.Clone(), perRow: map[catalog.ColumnID]bool{},
+		missing: map[catalog.ColumnID]types.Datum{}, convert: map[catalog.ColumnID]func([]types.Datum) (types.Datum, error){}}
 }
 
 func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error {
@@ -69,8 +67,7 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	if err != nil {
 		return err
 	}
-	a := &alteration{tableBuilder: tableBuilder{x: x, t: t}, old: t.Clone(), perRow: map[catalog.ColumnID]bool{},
-		missing: map[catalog.ColumnID]types.Datum{}, convert: map[catalog.ColumnID]func([]types.Datum) (types.Datum, error){}}
+	a := x.newAlteration(t)
 	// PostgreSQL's passes: drops, type changes, added columns, then the rest.
 	for pass := range 4 {
 		for _, c := range s.Cmds {
@@ -147,6 +144,9 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 		con := t.ConstraintByName(cmd.Name)
 		if con == nil || con.Kind != catalog.UniqueConstraint {
 			return false, nil
+		}
+		if needed, err := cat.IndexNeeded(ctx, t, t.IndexByID(con.Index)); needed || err != nil {
+			return false, err
 		}
 		if t.UnfinishedIndex() == nil {
 			if free, err := cat.TryLock(ctx, t.ID); free || err != nil {
@@ -448,30 +448,12 @@ func (a *alteration) finish(ctx context.Context) error {
 	if err := cat.Write(ctx, t); err != nil {
 		return err
 	}
-	for _, d := range a.drops {
-		if err := a.dropSequence(ctx, d.seq, d.column, d.cascade); err != nil {
-			return err
-		}
-	}
 	return a.enterNames(ctx)
-}
-
-// dropSequence drops a sequence that a column owned.
-func (a *alteration) dropSequence(ctx context.Context, seq *catalog.Sequence, column string, cascade bool) error {
-	cat := a.x.Session.Catalog()
-	defer cat.Txn().Latest()() // see Executor.drop
-	if err := cat.Lock(ctx, seq.ID); err != nil {
-		return err
-	}
-	return a.x.dropOwned(ctx, seq, "column "+column+" of table "+a.t.Name, cascade, nil)
 }
 
 // namesAreFree looks before the rows are rewritten whether that can be for nothing.
 func (a *alteration) namesAreFree(ctx context.Context) error {
 	for _, name := range a.added {
-		if slices.ContainsFunc(a.drops, func(d ownedSequence) bool { return d.seq.Name == name }) {
-			continue
-		}
 		n := catalog.NameOf(a.t)
 		n.Name = name
 		_, used, err := a.x.Session.Catalog().Lookup(ctx, n)

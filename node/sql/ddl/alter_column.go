@@ -23,34 +23,7 @@ func (a *alteration) dropColumn(ctx context.Context, cmd *ast.AlterTableCmd) err
 		}
 		return pgerror.New(pgerrcode.UndefinedColumn, "column %q of relation %q does not exist", cmd.Name, t.Name)
 	}
-	id := c.ID
-	seqs, err := x.ownedSequences(ctx, t, id)
-	if err != nil {
-		return err
-	}
-	for _, s := range seqs {
-		a.drops = append(a.drops, ownedSequence{s, c.Name, cmd.Behavior == ast.DropBehavior_DROP_CASCADE})
-	}
-	for _, ix := range slices.Clone(t.Indexes) {
-		if ix.HasColumn(id) || contains(ix.Stored, id) {
-			if err := a.dropIndex(ctx, &ix); err != nil {
-				return err
-			}
-		}
-	}
-	t.Constraints = slices.DeleteFunc(t.Constraints, func(k catalog.Constraint) bool {
-		return k.Kind == catalog.CheckConstraint && contains(k.Columns, id)
-	})
-	if t.Primary.HasColumn(id) {
-		if err := a.dropPrimary(ctx); err != nil {
-			return err
-		}
-	}
-	if err := catalog.PutComment(ctx, x.Session.Catalog().Txn(), catalog.Comment{ClassOID: catalog.ClassOIDRelation, Object: uint32(t.ID), Sub: int32(id)}); err != nil {
-		return err
-	}
-	t.Columns = slices.DeleteFunc(t.Columns, func(k catalog.Column) bool { return k.ID == id })
-	return nil
+	return a.drop(ctx, catalog.ColumnOf(t.ID, c.ID), cmd.Behavior == ast.DropBehavior_DROP_CASCADE)
 }
 
 func (a *alteration) dropIndex(ctx context.Context, ix *catalog.Index) error {
@@ -97,15 +70,7 @@ func (a *alteration) dropConstraint(ctx context.Context, cmd *ast.AlterTableCmd)
 		}
 		return noConstraint(cmd.Name, t.Name)
 	}
-	switch c.Kind {
-	case catalog.PrimaryKeyConstraint:
-		return a.dropPrimary(ctx)
-	case catalog.UniqueConstraint:
-		return a.dropIndex(ctx, t.IndexByID(c.Index))
-	}
-	name := c.Name
-	t.Constraints = slices.DeleteFunc(t.Constraints, func(k catalog.Constraint) bool { return k.Name == name })
-	return nil
+	return a.drop(ctx, catalog.Object{ID: t.ID, Part: catalog.PartConstraint, Sub: c.ID}, cmd.Behavior == ast.DropBehavior_DROP_CASCADE)
 }
 
 func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) error {
@@ -225,15 +190,9 @@ func (a *alteration) identity(ctx context.Context, cmd *ast.AlterTableCmd) error
 			}
 			return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "column %q of relation %q is not an identity column", c.Name, t.Name)
 		}
-		s, err := x.Session.Catalog().Sequence(ctx, c.Sequence)
-		if err != nil {
-			return err
-		}
-		if s != nil {
-			a.drops = append(a.drops, ownedSequence{seq: s, column: c.Name})
-		}
+		sequence := catalog.Whole(c.Sequence)
 		c.Identity, c.Sequence = catalog.NoIdentity, 0
-		return nil
+		return a.drop(ctx, sequence, false)
 	}
 	if c.Identity == catalog.NoIdentity {
 		return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "column %q of relation %q is not an identity column", c.Name, t.Name)

@@ -19,6 +19,8 @@ type Executor struct {
 	Rows    RowCodec
 	Env     *types.Env // of the session, to read values of options
 	Clients Clients    // nil: nobody is connected
+	// NoticeDetail sends a notice with a detail. If it is nil, the detail is left out.
+	NoticeDetail func(message, detail string)
 	// ChangeSettings is the function of that name, plus the session's checks of names and values.
 	ChangeSettings func([]string, *ast.VariableSetStmt) ([]string, error)
 }

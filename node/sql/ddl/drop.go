@@ -1,12 +1,10 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
-	"sort"
 	"strings"
 
 	"github.com/atolldb/atoll/node/kv"
@@ -25,12 +23,7 @@ func (x *Executor) drop(ctx context.Context, s *ast.DropStmt) error {
 	}
 	switch s.RemoveType {
 	case ast.ObjectType_OBJECT_SCHEMA:
-		for _, o := range s.Objects {
-			if err := x.dropSchema(ctx, o.GetString_().GetSval(), s.MissingOk, cascade); err != nil {
-				return err
-			}
-		}
-		return nil
+		return x.dropSchemas(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW:
 		return x.dropRelations(ctx, s)
 	}
@@ -107,16 +100,18 @@ func (x *Executor) dropRelations(ctx context.Context, s *ast.DropStmt) error {
 		}
 		found = append(found, rel)
 	}
-	set := map[catalog.ID]bool{}
-	for _, r := range found {
-		set[r.ID()] = true
+	if s.RemoveType == ast.ObjectType_OBJECT_INDEX {
+		return x.dropIndexes(ctx, found, s)
 	}
+	var targets []catalog.Object
 	for _, r := range found {
-		if err := x.dropRelation(ctx, r, s, set); err != nil {
+		o := catalog.Whole(r.ID())
+		if err := x.refuseInternal(ctx, descriptorOf(r), o); err != nil {
 			return err
 		}
+		targets = append(targets, o)
 	}
-	return nil
+	return x.dropObjects(ctx, targets, s.Behavior == ast.DropBehavior_DROP_CASCADE)
 }
 
 func rightKind(r *catalog.Relation, want ast.ObjectType, name, word string) error {
@@ -143,36 +138,6 @@ func rightKind(r *catalog.Relation, want ast.ObjectType, name, word string) erro
 	return pgerror.New(pgerrcode.WrongObjectType, "%q is not %s %s", name, article, word).WithHint("%s", hint)
 }
 
-// dependents describes what else goes with a sequence: defaults that name it.
-type dependent struct {
-	table  *catalog.Table
-	column catalog.ColumnID
-}
-
-func (x *Executor) dependents(ctx context.Context, seq catalog.ID) ([]dependent, error) {
-	if _, err := x.Session.Catalog().Mutable(ctx, seq); err != nil { // no default begins to use it
-		return nil, err
-	}
-	all, err := x.Session.Catalog().All(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var out []dependent
-	text := catalog.RelationText(seq)
-	for _, d := range all {
-		t, ok := d.(*catalog.Table)
-		if !ok {
-			continue
-		}
-		for _, c := range t.Columns {
-			if strings.Contains(c.Default, text) || c.Identity != 0 && c.Sequence == seq {
-				out = append(out, dependent{t, c.ID})
-			}
-		}
-	}
-	return out, nil
-}
-
 // mayDrop fails unless the current role owns the object, or the schema that it is in.
 func (x *Executor) mayDrop(ctx context.Context, d catalog.Descriptor) error {
 	cat, user := x.Session.Catalog(), x.Session.User().ID
@@ -190,179 +155,60 @@ func (x *Executor) mayDrop(ctx context.Context, d catalog.Descriptor) error {
 	return nil
 }
 
-// dropRelation drops one relation, after lockForDrop. together holds what the same statement drops.
-func (x *Executor) dropRelation(ctx context.Context, r *catalog.Relation, s *ast.DropStmt, together map[catalog.ID]bool) error {
+// dropIndexes runs DROP INDEX. An index that nothing depends on may go online.
+func (x *Executor) dropIndexes(ctx context.Context, found []*catalog.Relation, s *ast.DropStmt) error {
 	cat, cascade := x.Session.Catalog(), s.Behavior == ast.DropBehavior_DROP_CASCADE
-	switch {
-	case r.Index != nil:
+	if s.Concurrent && cascade {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "DROP INDEX CONCURRENTLY does not support CASCADE")
+	}
+	for _, r := range found {
 		t, err := cat.Table(ctx, r.Table.ID)
-		if err != nil || t == nil || t.IndexByID(r.Index.ID) == nil {
-			return err // an earlier part of the statement dropped it
+		if err != nil {
+			return err
 		}
-		if r.Index.Constraint {
-			return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop index %s because constraint %s on table %s requires it", r.Index.Name, r.Index.Name, t.Name).
-				WithHint("You can drop constraint %s on table %s instead.", r.Index.Name, t.Name)
+		if t == nil || t.IndexByID(r.Index.ID) == nil {
+			continue // an earlier part of the statement dropped it
 		}
-		return x.dropIndex(ctx, t, r.Index.ID, len(together) == 1, s.Concurrent)
-	case r.Sequence != nil:
-		return x.dropSequence(ctx, r.Sequence, cascade, together)
-	case r.Table != nil:
-		return x.dropTable(ctx, r.Table, cascade, together)
-	}
-	return pgerror.New(pgerrcode.FeatureNotSupported, "views are not supported yet")
-}
-
-func (x *Executor) dropTable(ctx context.Context, t *catalog.Table, cascade bool, together map[catalog.ID]bool) error {
-	seqs, err := x.ownedSequences(ctx, t, 0)
-	if err != nil {
-		return err
-	}
-	own := maps.Clone(together)
-	own[t.ID] = true
-	for _, s := range seqs {
-		if err := x.dropOwned(ctx, s, "table "+t.Name, cascade, own); err != nil {
+		o := catalog.Object{ID: t.ID, Part: catalog.PartIndex, Sub: r.Index.ID}
+		if err := cmp.Or(x.mayDrop(ctx, t), x.refuseInternal(ctx, t, o)); err != nil {
+			return err
+		}
+		needed, err := cat.IndexNeeded(ctx, t, r.Index)
+		switch {
+		case err != nil:
+		case needed:
+			err = x.dropObjects(ctx, []catalog.Object{o}, cascade)
+		default:
+			err = x.dropIndex(ctx, t, r.Index.ID, len(found) == 1, s.Concurrent)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	return x.dropDescriptor(ctx, t)
+	return nil
 }
 
-// dropOwned drops a sequence together with its owner, unless the defaults of other tables use it, too.
-// together holds what is dropped as well.
-func (x *Executor) dropOwned(ctx context.Context, s *catalog.Sequence, owner string, cascade bool, together map[catalog.ID]bool) error {
-	deps, err := x.dependents(ctx, s.ID)
-	if err != nil {
-		return err
-	}
-	deps = slices.DeleteFunc(deps, func(d dependent) bool { return together[d.table.ID] })
-	for _, d := range deps {
-		c := d.table.ColumnByID(d.column)
-		if !cascade {
-			return inNeed(owner, s, deps)
-		}
-		x.notice(pgerrcode.SuccessfulCompletion, "drop cascades to default value for column %s of table %s", c.Name, d.table.Name)
-		if err := x.clearDefault(ctx, d); err != nil {
-			return err
-		}
-	}
-	return x.dropDescriptor(ctx, s)
-}
-
-// inNeed refuses to drop an object, since defaults need a sequence that would go with it.
-func inNeed(what string, s *catalog.Sequence, deps []dependent) error {
-	lines := make([]string, len(deps))
-	for i, d := range deps {
-		lines[i] = fmt.Sprintf("default value for column %s of table %s depends on sequence %s", d.table.ColumnByID(d.column).Name, d.table.Name, s.Name)
-	}
-	return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop %s because other objects depend on it", what).
-		WithDetail("%s", strings.Join(lines, "\n")).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
-}
-
-func (x *Executor) clearDefault(ctx context.Context, d dependent) error {
-	t, err := x.lockedTable(ctx, d.table, true)
-	if err != nil {
-		return err
-	}
-	if c := t.ColumnByID(d.column); c != nil {
-		c.Default = ""
-	}
-	return x.Session.Catalog().Write(ctx, t)
-}
-
-func (x *Executor) dropSequence(ctx context.Context, s *catalog.Sequence, cascade bool, together map[catalog.ID]bool) error {
-	deps, err := x.dependents(ctx, s.ID)
-	if err != nil {
-		return err
-	}
-	deps = slices.DeleteFunc(deps, func(d dependent) bool { return together[d.table.ID] })
-	for _, d := range deps {
-		c := d.table.ColumnByID(d.column)
-		if s.Identity {
-			return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop sequence %s because column %s of table %s requires it", s.Name, c.Name, d.table.Name).
-				WithHint("You can drop column %s of table %s instead.", c.Name, d.table.Name)
-		}
-		if !cascade {
-			return inNeed("sequence "+s.Name, s, deps)
-		}
-		x.notice(pgerrcode.SuccessfulCompletion, "drop cascades to default value for column %s of table %s", c.Name, d.table.Name)
-		if err := x.clearDefault(ctx, d); err != nil {
-			return err
-		}
-	}
-	return x.dropDescriptor(ctx, s)
-}
-
-func (x *Executor) dropSchema(ctx context.Context, name string, missingOK, cascade bool) error {
+func (x *Executor) dropSchemas(ctx context.Context, s *ast.DropStmt, cascade bool) error {
 	cat := x.Session.Catalog()
-	if catalog.IsVirtualSchema(name) {
-		return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop schema %s because it is required by the database system", name)
-	}
-	id, ok, err := cat.ResolveSchema(ctx, x.Session.Path().Database, name)
-	if err != nil {
-		return err
-	}
-	var s *catalog.Schema
-	if ok {
-		if s, err = cat.Schema(ctx, id); err != nil {
-			return err
+	var targets []catalog.Object
+	for _, name := range list(s.Objects) {
+		if catalog.IsVirtualSchema(name) {
+			return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop schema %s because it is required by the database system", name)
 		}
-	}
-	if s == nil {
-		if missingOK {
+		schema, err := x.schemaByName(ctx, name)
+		if pe, ok := errors.AsType[*pgerror.Error](err); ok && pe.Code == pgerrcode.InvalidSchemaName && s.MissingOk {
 			x.notice(pgerrcode.InvalidSchemaName, "schema %q does not exist, skipping", name)
-			return nil
-		}
-		return catalog.NoSchema(name)
-	}
-	if err := cat.CheckOwner(ctx, x.Session.User().ID, s); err != nil {
-		return err
-	}
-	if _, err := cat.Mutable(ctx, id); err != nil { // nothing comes into it any more
-		return err
-	}
-	all, err := cat.All(ctx)
-	if err != nil {
-		return err
-	}
-	var members []catalog.Descriptor
-	together := map[catalog.ID]bool{}
-	for _, d := range all {
-		if d.Head().Schema == id {
-			members = append(members, d)
-			together[d.Head().ID] = true
-		}
-	}
-	if len(members) > 0 && !cascade {
-		var lines []string
-		for _, d := range members {
-			lines = append(lines, fmt.Sprintf("%s %s.%s depends on schema %s", catalog.KindWord(d.Kind()), name, d.Head().Name, name))
-		}
-		sort.Strings(lines)
-		return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop schema %s because other objects depend on it", name).
-			WithDetail("%s", strings.Join(lines, "\n")).WithHint("Use DROP ... CASCADE to drop the dependent objects too.")
-	}
-	if err := x.lockMembers(ctx, members); err != nil {
-		return err
-	}
-	switch len(members) {
-	case 0:
-	case 1:
-		x.notice(pgerrcode.SuccessfulCompletion, "drop cascades to %s %s.%s", catalog.KindWord(members[0].Kind()), name, members[0].Head().Name)
-	default:
-		x.notice(pgerrcode.SuccessfulCompletion, "drop cascades to %d other objects", len(members))
-	}
-	for _, d := range members {
-		if seq, ok := d.(*catalog.Sequence); ok {
-			if err := x.dropSequence(ctx, seq, true, together); err != nil {
-				return err
-			}
 			continue
 		}
-		if err := x.dropDescriptor(ctx, d); err != nil {
+		if err != nil {
 			return err
 		}
+		if err := cat.CheckOwner(ctx, x.Session.User().ID, schema); err != nil {
+			return err
+		}
+		targets = append(targets, catalog.Whole(schema.ID))
 	}
-	return x.dropDescriptor(ctx, s)
+	return x.dropObjects(ctx, targets, cascade)
 }
 
 func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {

@@ -339,9 +339,6 @@ func (x *Executor) finishOnline(ctx context.Context, b *catalog.Build, table cat
 // CONCURRENTLY: nobody waits for it.
 func (x *Executor) dropIndex(ctx context.Context, t *catalog.Table, index catalog.ID, only, concurrent bool) error {
 	cat := x.Session.Catalog()
-	if err := x.mayDrop(ctx, t); err != nil {
-		return err
-	}
 	if err := catalog.DropComments(ctx, cat.Txn(), catalog.ClassOIDRelation, uint32(index)); err != nil {
 		return err
 	}
@@ -364,6 +361,9 @@ func (x *Executor) dropIndex(ctx context.Context, t *catalog.Table, index catalo
 	ix := m.IndexByID(index)
 	if ix == nil {
 		return &catalog.RestartError{Reason: "an index was dropped"}
+	}
+	if err := cat.CheckUnneeded(ctx, m, ix); err != nil {
+		return err
 	}
 	n := catalog.NameOf(m)
 	n.Name = ix.Name

@@ -71,25 +71,3 @@ func (x *Executor) awaitRelations(ctx context.Context, nodes []*ast.Node, split 
 	}
 	return x.Session.Catalog().AwaitNamed(ctx, x.Session.Path(), names, false)
 }
-
-// lockMembers locks the tables of a schema, then its sequences.
-func (x *Executor) lockMembers(ctx context.Context, members []catalog.Descriptor) error {
-	ids := make([]catalog.ID, len(members))
-	for i, d := range members {
-		ids[i] = d.Head().ID
-	}
-	if err := x.Session.Catalog().AwaitLockable(ctx, ids, false); err != nil {
-		return err
-	}
-	for _, kind := range []catalog.Kind{catalog.KindTable, catalog.KindSequence} {
-		for _, d := range members {
-			if d.Kind() != kind {
-				continue
-			}
-			if _, err := lockRelation(ctx, x.Session.Catalog(), d); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}

@@ -249,11 +249,7 @@ func (x *Executor) dropDescriptor(ctx context.Context, d catalog.Descriptor) err
 	if err != nil || m == nil {
 		return err
 	}
-	class := map[catalog.Kind]uint32{catalog.KindDatabase: catalog.ClassOIDDatabase, catalog.KindSchema: catalog.ClassOIDSchema,
-		catalog.KindRole: catalog.ClassOIDRole}[d.Kind()]
-	if class == 0 {
-		class = catalog.ClassOIDRelation
-	}
+	class := d.Kind().ClassOID()
 	if err := catalog.DropComments(ctx, cat.Txn(), class, uint32(d.Head().ID)); err != nil {
 		return err
 	}

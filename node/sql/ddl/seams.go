@@ -29,7 +29,7 @@ type ExprBinder interface {
 	TypeName(n *ast.TypeName) (types.OID, int32, error)
 	// BindDefault checks a DEFAULT expression against its column's type: no columns, no
 	// aggregates, no subqueries (errors as PostgreSQL's). It returns the text to be stored, empty for
-	// NULL, in which relations are catalog.RelationText.
+	// NULL, in which objects are named by ID (catalog/pinned.go).
 	BindDefault(ctx context.Context, expr *ast.Node, column *catalog.Column) (sql string, err error)
 	// BindCheck checks a CHECK expression over the table's columns (the table may not be
 	// stored yet). It returns the text to be stored and the columns it mentions.

@@ -256,7 +256,7 @@ func pgAttrdef(s *scan) error {
 			if c.Default == "" {
 				continue
 			}
-			if err := s.row("oid", attrdefOID(t, c), "adrelid", t.ID, "adnum", c.ID, "adbin", snap.expr(c.Default, s.q.Path)); err != nil {
+			if err := s.row("oid", attrdefOID(t.ID, c.ID), "adrelid", t.ID, "adnum", c.ID, "adbin", snap.expr(c.Default, s.q.Path)); err != nil {
 				return err
 			}
 		}
@@ -265,8 +265,8 @@ func pgAttrdef(s *scan) error {
 }
 
 // attrdefOID makes up an OID for a default, which has none here: distinct per column.
-func attrdefOID(t *catalog.Table, c *catalog.Column) int64 {
-	return int64(uint32(t.ID)*2048+uint32(c.ID)) | 1<<31
+func attrdefOID(table catalog.ID, column catalog.ColumnID) int64 {
+	return int64(uint32(table)*2048+uint32(column)) | 1<<31
 }
 
 func pgIndex(s *scan) error {
@@ -341,7 +341,7 @@ func pgConstraint(s *scan) error {
 				row = append(row, "confkey", ordinals(c.RefColumns))
 			}
 			if c.Kind == catalog.CheckConstraint {
-				row = append(row, "conbin", c.Expr)
+				row = append(row, "conbin", snap.expr(c.Expr, s.q.Path))
 			}
 			if err := s.row(row...); err != nil {
 				return err
@@ -408,8 +408,6 @@ func pgSequence(s *scan) error {
 	return nil
 }
 
-// pgDepend has what tools look for: which column owns a sequence, and which table an index
-// or default belongs to.
 // atollExtension is the OID in pg_extension to which the relations of schema atoll belong. It lies below
 // those of users' objects: pg_dump leaves such an extension and its members out.
 const atollExtension = catalog.AtollSchemaID
@@ -439,63 +437,7 @@ func pgDepend(s *scan) error {
 			}
 		}
 	}
-	for _, q := range snap.sequences {
-		if q.OwnerTable != 0 {
-			kind := "a"
-			if q.Identity {
-				kind = "i"
-			}
-			if err := dep(catalog.ClassOIDRelation, q.ID, 0, catalog.ClassOIDRelation, q.OwnerTable, q.OwnerColumn, kind); err != nil {
-				return err
-			}
-		}
-		if err := dep(catalog.ClassOIDRelation, q.ID, 0, catalog.ClassOIDSchema, q.Schema, 0, "n"); err != nil {
-			return err
-		}
-	}
-	for _, t := range snap.tables {
-		if err := dep(catalog.ClassOIDRelation, t.ID, 0, catalog.ClassOIDSchema, t.Schema, 0, "n"); err != nil {
-			return err
-		}
-		for _, c := range t.VisibleColumns() {
-			if c.Default == "" {
-				continue
-			}
-			def := attrdefOID(t, c)
-			if err := dep(catalog.ClassOIDAttrdef, def, 0, catalog.ClassOIDRelation, t.ID, c.ID, "a"); err != nil {
-				return err
-			}
-			for _, id := range catalog.UsedRelations(c.Default) {
-				if err := dep(catalog.ClassOIDAttrdef, def, 0, catalog.ClassOIDRelation, id, 0, "n"); err != nil {
-					return err
-				}
-			}
-		}
-		for i := range t.Constraints {
-			c := &t.Constraints[i]
-			for _, id := range c.Columns {
-				if err := dep(catalog.ClassOIDConstraint, c.ID, 0, catalog.ClassOIDRelation, t.ID, id, "a"); err != nil {
-					return err
-				}
-			}
-			if c.Index != 0 && c.Kind != catalog.ForeignKeyConstraint {
-				if err := dep(catalog.ClassOIDRelation, c.Index, 0, catalog.ClassOIDConstraint, c.ID, 0, "i"); err != nil {
-					return err
-				}
-			}
-		}
-		for _, ix := range indexes(t) {
-			if ix.Constraint {
-				continue
-			}
-			for _, id := range indexColumns(ix) {
-				if err := dep(catalog.ClassOIDRelation, ix.ID, 0, catalog.ClassOIDRelation, t.ID, id, "a"); err != nil {
-					return err
-				}
-			}
-		}
-	}
-	return nil
+	return s.graphRows(snap)
 }
 
 func pgDescription(s *scan) error {

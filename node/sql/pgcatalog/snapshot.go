@@ -144,12 +144,31 @@ func virtualTables() []*table {
 	return out
 }
 
-// expr prints a stored expression: sequences by name, as the search path finds them.
+// expr prints a stored expression: objects by name, as the search path finds them.
 func (s *snapshot) expr(sql string, path catalog.Path) string {
-	return catalog.NameRelations(sql, func(id catalog.ID) (string, bool) {
+	return catalog.NameObjects(sql, func(id catalog.ID) (string, bool) {
 		name, ok := s.relationText(id, path)
 		return quoteLiteral(name) + "::regclass", ok
-	})
+	}, func(id catalog.ID, last string) (string, bool) { return s.pinnedText(id, last, path) })
+}
+
+// pinnedText prints the object of a pinned name, whose last part is given.
+func (s *snapshot) pinnedText(id catalog.ID, last string, path catalog.Path) (string, bool) {
+	if name, ok := s.relationText(id, path); ok {
+		return name, true
+	}
+	d := s.byID[id]
+	if d == nil {
+		return "", false
+	}
+	h := d.Head()
+	if class := d.Kind().ClassOID(); class == catalog.ClassOIDType || class == catalog.ClassOIDProc {
+		last = catalog.QuoteIdent(h.Name) // otherwise it is a member of an extension
+	}
+	if schema := s.schemaName(h.Schema); !slices.Contains(path.Schemas(true), schema) {
+		return catalog.QuoteIdent(schema) + "." + last, true
+	}
+	return last, true
 }
 
 // relation finds a relation's schema and name by OID, virtual ones and indexes too.

@@ -77,13 +77,19 @@ func (x *expressions) BindDefault(ctx context.Context, e *ast.Node, column *cata
 	if shown, ok := x.definition(ctx, text, nil, column.Type); ok {
 		return shown, nil
 	}
-	return "(" + x.timeless(text, len(before)) + ")", nil
+	return x.pinned(ctx, x.timeless(text, len(before)), nil, column.Type), nil
 }
 
 // definition writes an expression as PostgreSQL shows it.
 func (x *expressions) definition(ctx context.Context, text string, table *catalog.Table, to catalog.TypeRef) (string, bool) {
 	pc := x.s.planContext(ctx)
 	return bind.Definition(ctx, bind.Options{Catalog: pc.Catalog, Env: pc.Env, Memory: pc.Memory}, text, table, to)
+}
+
+// pinned is the stored text of an expression that definition can't write.
+func (x *expressions) pinned(ctx context.Context, text string, table *catalog.Table, to catalog.TypeRef) string {
+	pc := x.s.planContext(ctx)
+	return "(" + bind.Pinned(ctx, bind.Options{Catalog: pc.Catalog, Env: pc.Env, Memory: pc.Memory}, text, table, to) + ")"
 }
 
 // plan plans a query of our own making.
@@ -135,7 +141,7 @@ func (x *expressions) BindCheck(ctx context.Context, e *ast.Node, table *catalog
 	if shown, ok := x.definition(ctx, text, table, catalog.TypeRef{OID: types.OIDBool, Mod: -1}); ok {
 		text = shown
 	} else {
-		text = "(" + x.timeless(text, len("SELECT (")) + ")"
+		text = x.pinned(ctx, x.timeless(text, len("SELECT (")), table, catalog.TypeRef{OID: types.OIDBool, Mod: -1})
 	}
 	seen := map[catalog.ColumnID]bool{}
 	var ids []catalog.ColumnID

@@ -115,9 +115,16 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 			return "", err
 		}
 		x := &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
-			ChangeSettings: changeStoredSettings}
+			ChangeSettings: changeStoredSettings, NoticeDetail: s.noticeDetail}
 		defer s.opens(st)()
 		return x.Execute(s.catalogView().WithSteps(ctx), st.Node)
 	}
 	return c
+}
+
+// noticeDetail sends a notice with a detail.
+func (s *Session) noticeDetail(message, detail string) {
+	if least := s.vars.raw("client_min_messages"); least != "warning" && least != "error" {
+		s.notify.Notice(&frontend.Notice{Severity: "NOTICE", Code: pgerrcode.SuccessfulCompletion, Message: message, Detail: detail})
+	}
 }

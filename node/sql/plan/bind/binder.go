@@ -55,6 +55,8 @@ type Options struct {
 	Memory builtins.Memory
 	// Variables resolves the names of a routine; nil: there are none.
 	Variables Variables
+	// Uses, if set, collects the objects that the statement uses.
+	Uses *Uses
 	// written keeps expressions as they were written: nothing is computed, and nothing can be. See Definition.
 	written bool
 }

@@ -2,6 +2,7 @@ package bind
 
 import (
 	"context"
+	"slices"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser"
@@ -14,23 +15,39 @@ import (
 // or a check over a table's columns, of which to is the type. The text means the same in every session. ok is
 // false if the expression has a form that can't be written like that.
 func Definition(ctx context.Context, opts Options, text string, table *catalog.Table, to catalog.TypeRef) (out string, ok bool) {
+	written := &Uses{}
+	opts.Uses = written
 	if out, ok = define(ctx, opts, text, table, to); !ok || out == "" {
 		return out, ok
 	}
 	// Each use reads the text again: it must say the same. Some casts are added the first time, as in PostgreSQL.
+	shown := &Uses{}
+	opts.Uses = shown
 	again, ok := define(ctx, opts, out, table, to)
-	if ok && again != out {
+	if opts.Uses = nil; ok && again != out {
 		var stays string
 		stays, ok = define(ctx, opts, again, table, to)
 		ok = ok && stays == again
 	}
-	return out, ok
+	for _, o := range written.Objects { // a name without its schema may mean another object
+		ok = ok && slices.Contains(shown.Objects, o)
+	}
+	return shown.pin(out, len(selectPrefix)), ok
 }
+
+// Pinned pins the names of types and functions in an expression that Definition can't write. See catalog.PinnedID.
+func Pinned(ctx context.Context, opts Options, text string, table *catalog.Table, to catalog.TypeRef) string {
+	opts.Uses = &Uses{}
+	define(ctx, opts, text, table, to)
+	return opts.Uses.pin(text, len(selectPrefix))
+}
+
+const selectPrefix = "SELECT "
 
 func define(ctx context.Context, opts Options, text string, table *catalog.Table, to catalog.TypeRef) (string, bool) {
 	opts.written, opts.Literal = true, nil
-	sts, err := parser.Parse("SELECT " + text)
-	if err != nil || len(sts) != 1 {
+	sts, err := parser.Parse(selectPrefix + text)
+	if err != nil || len(sts) != 1 || len(sts[0].Node.GetSelectStmt().GetTargetList()) != 1 {
 		return "", false
 	}
 	b := New(ctx, sts[0], opts)
@@ -43,7 +60,7 @@ func define(ctx context.Context, opts Options, text string, table *catalog.Table
 		}
 		sc.items = []*nsItem{newItem(table.Name, row)}
 	}
-	e, err := b.snippet(text, sc, "definitions")
+	e, err := b.expr(&exprCtx{scope: sc, clause: "definitions"}, sts[0].Node.GetSelectStmt().TargetList[0].GetResTarget().Val)
 	if err != nil {
 		return "", false
 	}

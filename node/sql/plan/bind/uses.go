@@ -1,0 +1,51 @@
+package bind
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+
+	"github.com/atolldb/atoll/node/sql/catalog"
+)
+
+// Uses are the objects that a statement's own text uses. A definition depends on them.
+type Uses struct {
+	// Objects has each of them once.
+	Objects []catalog.Object
+	// names has the descriptors of types and functions, by where their names begin in the text.
+	names map[int32]catalog.ID
+}
+
+// uses notes that the statement uses a type, a function or a member of an extension. id is the descriptor's. loc is
+// the Location of the TypeName or FuncCall, or -1 if the text does not name the object, as with an operator.
+//
+// A stored definition then has a pinned name at loc, which the caller must be able to resolve: see catalog.PinnedID.
+func (b *Binder) uses(id catalog.ID, loc int32) {
+	u := b.opts.Uses
+	if u == nil || b.st != b.own || id < catalog.FirstUserID { // other text, such as a default, does not count
+		return
+	}
+	if o := catalog.Whole(id); !slices.Contains(u.Objects, o) {
+		u.Objects = append(u.Objects, o)
+	}
+	if loc < 0 {
+		return
+	}
+	if u.names == nil {
+		u.names = map[int32]catalog.ID{}
+	}
+	u.names[loc] = id
+}
+
+// qualifiers matches the parts of a name before the last one.
+var qualifiers = regexp.MustCompile(`^(?:(?:"(?:[^"]|"")*"|[\pL_][\pL\pN_$]*)\.)*`)
+
+// pin pins the names of types and functions in text, which began at offset in the statement that was bound.
+func (u *Uses) pin(text string, offset int) string {
+	for _, loc := range slices.Backward(slices.Sorted(maps.Keys(u.names))) {
+		if at := int(loc) - offset; at >= 0 && at < len(text) {
+			text = text[:at] + catalog.PinnedSchema(u.names[loc]) + "." + qualifiers.ReplaceAllString(text[at:], "")
+		}
+	}
+	return text
+}
