@@ -23,6 +23,10 @@ CREATE TABLE plain (a int, b text, c bool DEFAULT true, d interval);
 INSERT INTO shop.customer (name, email, balance, meta, tags, raw) SELECT 'n' || g, 'e' || g, g * 1.25, jsonb_build_object('k', g), ARRAY['a', 'b"c', NULL], '\x00ff' FROM generate_series(1, 300) g;
 INSERT INTO shop."Order" (customer, note) SELECT g, E'tab\there\nnl \\ back' FROM generate_series(1, 200) g;
 INSERT INTO plain VALUES (1, 'x', false, '1 day 02:03'), (NULL, NULL, NULL, NULL);
+ALTER TABLE plain ADD twice int GENERATED ALWAYS AS (a * 2) STORED, ADD UNIQUE NULLS NOT DISTINCT (a);
+CREATE UNIQUE INDEX ON shop.customer (lower(name), (balance + 1) DESC) WHERE email IS NOT NULL;
+CREATE INDEX ON shop.customer USING gin (meta jsonb_path_ops, tags);
+CREATE INDEX ON plain USING hash (b);
 COMMENT ON TABLE plain IS 'what''s plain';
 CREATE ROLE lender; CREATE ROLE borrower;
 GRANT SELECT ON plain TO lender WITH GRANT OPTION;
@@ -30,6 +34,7 @@ SET ROLE lender; GRANT SELECT ON plain TO borrower;`
 
 const content = `SELECT (SELECT md5(string_agg(c::text, '' ORDER BY id)) FROM shop.customer c) || (SELECT md5(string_agg(o::text, '' ORDER BY id)) FROM shop."Order" o)
 	|| (SELECT md5(string_agg(p::text, '' ORDER BY a)) FROM plain p) || nextval('shop.customer_id_seq')
+	|| (SELECT string_agg(indexdef, '' ORDER BY indexname) FROM pg_indexes WHERE schemaname IN ('shop', 'public'))
 	|| (SELECT relacl::text FROM pg_class WHERE relname = 'plain')`
 
 // TestDumps dumps a database of each server in every format and restores it in both.

@@ -158,3 +158,24 @@ func groupEnd(e string, i int) int {
 	}
 	return len(e)
 }
+
+// IndexKey returns an expression of the catalogs as it is written in an index's list of keys: in parentheses, unless it
+// looks like a call. pretty asks for the short form.
+func IndexKey(e string, pretty bool) string {
+	name := 0
+	for name < len(e) && (isWord(e[name]) || e[name] == '"') {
+		if e[name] == '"' {
+			name = quoteEnd(e, name)
+		} else {
+			name++
+		}
+	}
+	call := name < len(e) && e[name] == '(' && groupEnd(e, name) == len(e)-1 && (name > 0 || operatorOf(e[1:len(e)-1]) == "AT")
+	if pretty {
+		e = Short(e)
+	}
+	if call {
+		return e
+	}
+	return "(" + e + ")"
+}

@@ -170,6 +170,7 @@ func (col *Column) fields(c *wire.Codec) {
 	wire.Sint(c, 16, &col.StatTarget)
 	wire.List(c, 17, &col.ACL, wire.NoLimit, (*ACLItem).fields)
 	wire.Repeated(c, 18, &col.Owns, wire.NoLimit, wire.Int)
+	columnIDsField(c, 25, &col.Reads)
 }
 
 func checkColumnID(c *wire.Codec, id ColumnID) {
@@ -200,6 +201,8 @@ func (ix *Index) fields(c *wire.Codec) {
 	wire.Bool(c, 11, &ix.NullsNotDistinct)
 	wire.String(c, 12, &ix.Predicate)
 	wire.Repeated(c, 13, &ix.Options, wire.NoLimit, wire.String)
+	wire.String(c, 25, &ix.Method)
+	columnIDsField(c, 26, &ix.Reads)
 }
 
 func (col *IndexColumn) fields(c *wire.Codec) {
@@ -207,6 +210,12 @@ func (col *IndexColumn) fields(c *wire.Codec) {
 	wire.Int(c, 2, &col.Dir)
 	wire.Bool(c, 3, &col.NullsFirst)
 	wire.String(c, 4, &col.OpClass)
+	wire.String(c, 25, &col.Expr)
+	wire.Int(c, 26, &col.Type.OID)
+	wire.Sint(c, 27, &col.Type.Mod)
+	wire.String(c, 28, &col.Name)
+	wire.String(c, 29, &col.Collation)
+	wire.String(c, 30, &col.ClassOptions)
 }
 
 func (con *Constraint) fields(c *wire.Codec) {

@@ -69,6 +69,7 @@ func copyColumns(in []Column) []Column {
 	out := slices.Clone(in)
 	for i := range out {
 		out[i].ACL, out[i].Owns = slices.Clone(out[i].ACL), slices.Clone(out[i].Owns)
+		out[i].Reads = slices.Clone(out[i].Reads)
 	}
 	return out
 }
@@ -78,5 +79,6 @@ func (ix Index) copy() Index {
 	ix.Suffix = slices.Clone(ix.Suffix)
 	ix.Stored = slices.Clone(ix.Stored)
 	ix.Options = slices.Clone(ix.Options)
+	ix.Reads = slices.Clone(ix.Reads)
 	return ix
 }

@@ -12,6 +12,10 @@
 //	secondary, unique     Prefix K(key columns)                  -> V(suffix, stored columns)
 //	  with a NULL among the key columns:
 //	                      Prefix K(key columns, suffix columns)  -> V(stored columns)
+//	inverted (GIN)        Prefix K(number of the key, token, primary key) -> V()
+//
+// A key column may be an expression. A partial index has entries only for some rows, an inverted index any number for
+// each row. With NULLS NOT DISTINCT, a NULL is a value like any other.
 //
 // Suffix columns are the primary key's columns that are not among the index's own key
 // columns. A table without a primary key has a hidden column RowIDColumn and a hidden
@@ -257,8 +261,9 @@ type Column struct {
 	// Owns are further ones (ALTER SEQUENCE ... OWNED BY). All of them may belong to another column by now:
 	// the sequence itself says which.
 	Owns []ID
-	// Generated is a stored generation expression; reserved.
+	// Generated is the expression of a stored generated column, in the form of Default. Reads are the columns in it.
 	Generated string
+	Reads     []ColumnID
 	// HasMissing: the column was added later, and a row whose stored value lacks it holds
 	// Missing (the type's text form). Without HasMissing it is NULL then. A stored NULL must
 	// therefore be written as such, never left out.
@@ -280,13 +285,19 @@ const (
 
 // IndexColumn is one key column of an index.
 type IndexColumn struct {
-	Column ColumnID
+	Column ColumnID // 0: the key is Expr
 	Dir    Direction
 	// NullsFirst: where NULLs come. PostgreSQL's defaults: last when ascending, first when
 	// descending.
 	NullsFirst bool
-	// OpClass is the operator class as the user named it; empty for the default.
+	// OpClass is the operator class as the user named it; empty for the default. An inverted index always names it.
 	OpClass string
+	// Expr is canonical SQL text. Type is that of its values, and Name its name in pg_attribute.
+	Expr string
+	Type TypeRef
+	Name string
+	// Collation and ClassOptions (name=value, separated by commas) are as the user wrote them. They have no effect.
+	Collation, ClassOptions string
 }
 
 // Index is a primary or secondary index.
@@ -309,10 +320,15 @@ type Index struct {
 	Stored []ColumnID
 	// Constraint says that the index belongs to a constraint of the same name.
 	Constraint bool
-	// NullsNotDistinct and Predicate are reserved.
+	// NullsNotDistinct: in a unique index, NULL equals NULL.
 	NullsNotDistinct bool
-	Predicate        string
-	Options          []string
+	// Predicate says which rows a partial index holds, as canonical SQL text; empty: all.
+	Predicate string
+	Options   []string
+	// Method is the access method; empty for btree.
+	Method string
+	// Reads are the columns in Predicate and in the keys that are expressions.
+	Reads []ColumnID
 }
 
 // ConstraintKind is pg_constraint.contype.

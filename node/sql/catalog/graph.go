@@ -167,6 +167,7 @@ func (c *Column) dependOn(g *edges, table ID) {
 	column := ColumnOf(table, c.ID)
 	g.addType(column, c.Type.OID)
 	g.addExpr(column, c.Generated)
+	g.addColumns(column, table, c.Reads, DependNormal)
 	if c.Default != "" {
 		from := Object{table, PartDefault, ID(c.ID)}
 		g.add(from, column, DependAuto)
@@ -190,12 +191,17 @@ func (c *Constraint) dependOn(g *edges, table ID) {
 func (ix *Index) dependOn(g *edges, t *Table) {
 	from := Object{t.ID, PartIndex, ix.ID}
 	g.addColumns(from, t.ID, ix.Stored, DependAuto)
+	g.addColumns(from, t.ID, ix.Reads, DependAuto)
 	g.addExpr(from, ix.Predicate)
 	if ix.Constraint {
 		return // the constraint depends on the key's columns
 	}
 	for _, c := range ix.Columns {
-		g.add(from, ColumnOf(t.ID, c.Column), DependAuto)
+		if c.Column == 0 {
+			g.addExpr(from, c.Expr)
+		} else {
+			g.add(from, ColumnOf(t.ID, c.Column), DependAuto)
+		}
 	}
 }
 

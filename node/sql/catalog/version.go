@@ -33,6 +33,10 @@ func (t *Table) needsVersion() string {
 		return "a deferrable constraint"
 	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.Predicate != "" }):
 		return "a partial index"
+	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.HasExprs() }):
+		return "an index on an expression"
+	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.Method != "" }):
+		return "an index that is not a btree"
 	case slices.ContainsFunc(t.Indexes, func(ix Index) bool { return ix.NullsNotDistinct }):
 		return "NULLS NOT DISTINCT"
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return strings.Contains(c.Default, pinPrefix) }),

@@ -127,7 +127,7 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 	switch cmd.Subtype {
 	case ast.AlterTableType_AT_AddConstraint:
 		c := cmd.Def.GetConstraint()
-		if c.Contype != ast.ConstrType_CONSTR_UNIQUE {
+		if c.Contype != ast.ConstrType_CONSTR_UNIQUE || c.Indexname != "" {
 			return false, nil
 		}
 		if small, err := x.takesSmall(ctx, t); small || err != nil {
@@ -176,7 +176,8 @@ func touchesRows(c *ast.AlterTableCmd) bool {
 
 func alterPass(t ast.AlterTableType) int {
 	switch t {
-	case ast.AlterTableType_AT_DropColumn, ast.AlterTableType_AT_DropConstraint, ast.AlterTableType_AT_DropNotNull, ast.AlterTableType_AT_DropIdentity:
+	case ast.AlterTableType_AT_DropColumn, ast.AlterTableType_AT_DropConstraint, ast.AlterTableType_AT_DropNotNull, ast.AlterTableType_AT_DropIdentity,
+		ast.AlterTableType_AT_DropExpression:
 		return 0
 	case ast.AlterTableType_AT_AlterColumnType:
 		return 1
@@ -201,6 +202,8 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 		return a.addColumn(ctx, cmd)
 	case ast.AlterTableType_AT_DropColumn:
 		return a.dropColumn(ctx, cmd)
+	case ast.AlterTableType_AT_DropExpression:
+		return a.dropExpression(cmd)
 	case ast.AlterTableType_AT_AlterColumnType:
 		return a.columnType(ctx, cmd)
 	case ast.AlterTableType_AT_AddConstraint:
@@ -224,6 +227,9 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 		}
 		if c.Identity != catalog.NoIdentity {
 			return pgerror.New(pgerrcode.SyntaxError, "column %q of relation %q is an identity column", c.Name, t.Name)
+		}
+		if c.Generated != "" {
+			return a.noDefault(c, cmd)
 		}
 		if cmd.Def == nil {
 			c.Default = ""
@@ -338,6 +344,9 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 			return err
 		}
 	}
+	if err := x.bindGenerated(ctx, t, n); err != nil {
+		return err
+	}
 	c := t.ColumnByID(id)
 	switch {
 	case c.Identity != catalog.NoIdentity || n.serial != 0:
@@ -360,7 +369,7 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 	case c.NotNull:
 		a.notNull = append(a.notNull, id)
 	}
-	if a.perRow[id] {
+	if a.perRow[id] || c.Generated != "" {
 		a.primary = true
 	}
 	for _, k := range n.keys {
@@ -404,8 +413,10 @@ func (a *alteration) addCheck(ctx context.Context, c *ast.Constraint) error {
 }
 
 func (a *alteration) addKey(ctx context.Context, c *ast.Constraint, cols []string) error {
+	if c.Indexname != "" {
+		return a.keyUsingIndex(ctx, c)
+	}
 	t := a.t
-	hadRowID := t.HasRowID()
 	if err := a.key(ctx, c, cols); err != nil {
 		return err
 	}
@@ -413,23 +424,30 @@ func (a *alteration) addKey(ctx context.Context, c *ast.Constraint, cols []strin
 		setSuffix(t, &t.Indexes[len(t.Indexes)-1])
 		return nil
 	}
+	a.newPrimary()
+	return nil
+}
+
+// newPrimary moves the rows from under the hidden key to the primary key that the table has now.
+func (a *alteration) newPrimary() {
+	t := a.t
 	a.primary = true
 	for _, k := range t.Primary.Columns {
 		a.notNull = append(a.notNull, k.Column)
 	}
-	if hadRowID {
-		t.Columns = slices.DeleteFunc(t.Columns, func(c catalog.Column) bool { return c.ID == catalog.RowIDColumn })
-	}
+	t.Columns = slices.DeleteFunc(t.Columns, func(c catalog.Column) bool { return c.ID == catalog.RowIDColumn })
 	for i := range t.Indexes {
 		setSuffix(t, &t.Indexes[i])
 	}
-	return nil
 }
 
 // finish does what the commands asked of the rows and stores the table.
 func (a *alteration) finish(ctx context.Context) error {
 	cat := a.x.Session.Catalog()
 	if err := a.recheck(ctx); err != nil {
+		return err
+	}
+	if err := a.retypeIndexes(ctx); err != nil {
 		return err
 	}
 	pass, err := a.plan(ctx)

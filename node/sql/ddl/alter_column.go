@@ -74,7 +74,7 @@ func (a *alteration) dropConstraint(ctx context.Context, cmd *ast.AlterTableCmd)
 }
 
 func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) error {
-	x, t := a.x, a.t
+	x := a.x
 	def := cmd.Def.GetColumnDef()
 	c, err := a.column(cmd.Name)
 	if err != nil {
@@ -91,6 +91,9 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 	if to == c.Type && def.RawDefault == nil {
 		return nil
 	}
+	if err := a.retypeGenerated(ctx, c, to, def.RawDefault); err != nil {
+		return err
+	}
 	oldCol := a.old.ColumnByID(c.ID)
 	conv, err := x.Exprs.BindUsing(ctx, def.RawDefault, a.old, oldCol, to)
 	if err != nil {
@@ -99,13 +102,6 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 	if c.Default != "" {
 		if err := a.castDefault(ctx, c, to); err != nil {
 			return err
-		}
-	}
-	for _, ix := range t.PublicIndexes() {
-		if ix.HasColumn(c.ID) {
-			if err := indexable(to.OID); err != nil {
-				return err
-			}
 		}
 	}
 	if c.Identity != catalog.NoIdentity {
@@ -172,7 +168,7 @@ func (a *alteration) identity(ctx context.Context, cmd *ast.AlterTableCmd) error
 			return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "column %q of relation %q is already an identity column", c.Name, t.Name)
 		case !c.NotNull:
 			return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "column %q of relation %q must be declared NOT NULL before identity can be added", c.Name, t.Name)
-		case c.Default != "":
+		case c.Expression() != "":
 			return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "column %q of relation %q already has a default value", c.Name, t.Name)
 		}
 		k := cmd.Def.GetConstraint()

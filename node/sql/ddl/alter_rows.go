@@ -42,7 +42,7 @@ func (a *alteration) plan(ctx context.Context) (*rewrite, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &rewrite{from: a.old, to: t, separate: separate, fresh: true}
+	r := &rewrite{from: a.old, to: t, separate: separate, fresh: true, generate: a.generates()}
 	// Expressions belong to the session, which is not for several goroutines.
 	r.parallel = len(a.perRow) == 0 && len(a.convert) == 0 && len(a.checks) == 0
 	if a.primary {
@@ -91,7 +91,7 @@ func (a *alteration) stale(before, ix *catalog.Index) bool {
 		return true
 	}
 	for id := range a.convert {
-		if before.Covers(id) {
+		if before.Covers(id) || before.Uses(id) {
 			return true
 		}
 	}

@@ -22,6 +22,8 @@ type newColumn struct {
 	keys     []*ast.Constraint // PRIMARY KEY, UNIQUE
 	checks   []*ast.Constraint // CHECK
 	foreign  []*ast.Constraint // REFERENCES
+
+	generated *ast.Constraint // GENERATED ALWAYS AS (...) STORED
 }
 
 // serialTypes maps the pseudo types to their column types.
@@ -82,7 +84,10 @@ func (x *Executor) columnDef(table string, def *ast.ColumnDef) (*newColumn, erro
 		case ast.ConstrType_CONSTR_FOREIGN:
 			n.foreign = append(n.foreign, k)
 		case ast.ConstrType_CONSTR_GENERATED:
-			return nil, x.at(pgerror.New(pgerrcode.FeatureNotSupported, "generated columns are not supported yet"), k.Location)
+			if n.generated != nil {
+				return nil, x.at(pgerror.New(pgerrcode.SyntaxError, "multiple generation clauses specified for column %q of table %q", n.col.Name, table), k.Location)
+			}
+			n.generated = k
 		case ast.ConstrType_CONSTR_ATTR_NOT_DEFERRABLE, ast.ConstrType_CONSTR_ATTR_IMMEDIATE:
 		case ast.ConstrType_CONSTR_ATTR_DEFERRABLE, ast.ConstrType_CONSTR_ATTR_DEFERRED:
 			return nil, x.at(pgerror.New(pgerrcode.FeatureNotSupported, "deferrable constraints are not supported yet"), k.Location)
@@ -104,7 +109,7 @@ func (x *Executor) columnDef(table string, def *ast.ColumnDef) (*newColumn, erro
 			n.col.Identity = catalog.IdentityAlways
 		}
 	}
-	return n, nil
+	return n, x.checkGenerated(table, n)
 }
 
 func (x *Executor) conflictingNull(table, column string, loc int32) error {

@@ -21,6 +21,8 @@ type Executor struct {
 	Clients Clients    // nil: nobody is connected
 	// NoticeDetail sends a notice with a detail. If it is nil, the detail is left out.
 	NoticeDetail func(message, detail string)
+	// RowExprs is needed only for indexes that are not plain, and for generated columns.
+	RowExprs RowExprs
 	// ChangeSettings is the function of that name, plus the session's checks of names and values.
 	ChangeSettings func([]string, *ast.VariableSetStmt) ([]string, error)
 }

@@ -286,6 +286,14 @@ func (x *Executor) truncateTable(ctx context.Context, t *catalog.Table) error {
 // deleteRows deletes all entries of all indexes, in any state.
 func (x *Executor) deleteRows(ctx context.Context, t *catalog.Table) error {
 	tx := x.Session.Catalog().Txn()
+	var eval RowEvaluator
+	if slices.ContainsFunc(t.Indexes, func(ix catalog.Index) bool { return !ix.Plain() && ix.State != catalog.StatePublic }) {
+		var err error
+		if eval, err = x.RowExprs.Evaluator(ctx, t); err != nil {
+			return err
+		}
+		defer eval.Close()
+	}
 	for _, ix := range slices.Backward(t.DeletableIndexes()) { // the rows last
 		span, building := t.IndexSpan(ix), ix != &t.Primary && ix.State != catalog.StatePublic
 		if building {
@@ -298,7 +306,7 @@ func (x *Executor) deleteRows(ctx context.Context, t *catalog.Table) error {
 			}
 			for _, r := range rows {
 				if building {
-					err = x.deleteUnseen(ctx, t, ix, r)
+					err = x.deleteUnseen(ctx, eval, t, ix, r)
 				} else {
 					err = tx.Delete(ctx, r.Key, seen(r))
 				}
@@ -318,19 +326,24 @@ func (x *Executor) deleteRows(ctx context.Context, t *catalog.Table) error {
 
 // deleteUnseen deletes a row's entry from an index that is being built, seen or not: the build may have
 // read the row already, and write the entry later. An entry with another value is another row's.
-func (x *Executor) deleteUnseen(ctx context.Context, t *catalog.Table, ix *catalog.Index, r kv.KeyValue) error {
+func (x *Executor) deleteUnseen(ctx context.Context, eval RowEvaluator, t *catalog.Table, ix *catalog.Index, r kv.KeyValue) error {
 	row, err := x.Rows.DecodeRow(t, r.Key, r.Value)
 	if err != nil {
 		return err
 	}
-	key, value, err := x.Rows.EncodeEntry(t, ix, row)
+	ks, e, err := x.entriesOf(eval, t, ix, row)
 	if err != nil {
 		return err
 	}
 	tx := x.Session.Catalog().Txn()
-	have, err := tx.Get(ctx, key, true)
-	if err != nil || have.Exists && string(have.Value) != string(value) {
-		return err
+	for _, key := range ks {
+		have, err := tx.Get(ctx, key, true)
+		if err == nil && (!have.Exists || string(have.Value) == string(e.value)) {
+			err = tx.Delete(ctx, key, kv.Condition{Check: !have.Exists || !have.Version.IsEmpty(), Seen: have.Version})
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return tx.Delete(ctx, key, kv.Condition{Check: !have.Exists || !have.Version.IsEmpty(), Seen: have.Version})
+	return nil
 }

@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -37,76 +38,10 @@ func (x *Executor) createIndex(ctx context.Context, s *ast.IndexStmt) error {
 
 // indexDef reads CREATE INDEX; nil if the index exists and that is fine.
 func (x *Executor) indexDef(ctx context.Context, t *catalog.Table, s *ast.IndexStmt) (*catalog.Index, error) {
-	what := ""
-	switch {
-	case s.AccessMethod != "" && s.AccessMethod != "btree":
-		switch s.AccessMethod {
-		case "hash", "gist", "gin", "spgist", "brin":
-			what = "index access method \"" + s.AccessMethod + "\" is not supported yet"
-		default:
-			return nil, pgerror.New(pgerrcode.UndefinedObject, "access method %q does not exist", s.AccessMethod)
-		}
-	case s.WhereClause != nil:
-		what = "partial indexes are not supported yet"
-	case s.NullsNotDistinct:
-		what = "NULLS NOT DISTINCT is not supported yet"
-	}
-	if what != "" {
-		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "%s", what)
-	}
-	ix := &catalog.Index{Unique: s.Unique, State: catalog.StatePublic}
-	var err error
-	if ix.Options, err = storageOptions(s.Options); err != nil {
+	ix, cols, err := x.indexShape(ctx, t, s)
+	if err != nil {
 		return nil, err
 	}
-	var cols []string
-	if len(s.IndexParams) > catalog.MaxIndexColumns {
-		return nil, pgerror.New(pgerrcode.TooManyColumns, "cannot use more than %d columns in an index", catalog.MaxIndexColumns)
-	}
-	for _, p := range s.IndexParams {
-		e := p.GetIndexElem()
-		if e.Expr != nil {
-			return nil, pgerror.New(pgerrcode.FeatureNotSupported, "indexes on expressions are not supported yet")
-		}
-		c := t.ColumnByName(e.Name)
-		if c == nil {
-			return nil, pgerror.New(pgerrcode.UndefinedColumn, "column %q does not exist", e.Name)
-		}
-		if err := indexable(c.Type.OID); err != nil {
-			return nil, err
-		}
-		ic := catalog.IndexColumn{Column: c.ID}
-		if e.Ordering == ast.SortByDir_SORTBY_DESC {
-			ic.Dir, ic.NullsFirst = catalog.Descending, true
-		}
-		switch e.NullsOrdering {
-		case ast.SortByNulls_SORTBY_NULLS_FIRST:
-			ic.NullsFirst = true
-		case ast.SortByNulls_SORTBY_NULLS_LAST:
-			ic.NullsFirst = false
-		}
-		if len(e.Opclass) > 0 {
-			// With collation C every pattern operator class orders as the default one does.
-			oc := list(e.Opclass)
-			ic.OpClass = oc[len(oc)-1]
-			if !strings.HasSuffix(ic.OpClass, "_ops") || strings.Contains(ic.OpClass, "gin") || strings.Contains(ic.OpClass, "gist") {
-				return nil, pgerror.New(pgerrcode.UndefinedObject, "operator class %q does not exist for access method \"btree\"", ic.OpClass)
-			}
-		}
-		if !ix.HasColumn(c.ID) { // a column twice orders nothing more
-			ix.Columns = append(ix.Columns, ic)
-		}
-		cols = append(cols, c.Name)
-	}
-	for _, p := range s.IndexIncludingParams {
-		c := t.ColumnByName(p.GetIndexElem().GetName())
-		if c == nil {
-			return nil, pgerror.New(pgerrcode.UndefinedColumn, "column %q does not exist", p.GetIndexElem().GetName())
-		}
-		ix.Stored = append(ix.Stored, c.ID)
-		cols = append(cols, c.Name)
-	}
-	setSuffix(t, ix)
 	if ix.Name = s.Idxname; ix.Name == "" {
 		ix.Name, err = x.freeName(ctx, t.Database, t.Schema, t.Name, columnsInName(cols), "idx", nil)
 		if err != nil {
@@ -134,19 +69,23 @@ func (x *Executor) indexDef(ctx context.Context, t *catalog.Table, s *ast.IndexS
 	return ix, nil
 }
 
-// columnsInName is the part of an index's default name that its key and INCLUDE columns make. A column that
-// comes again gets a number (PostgreSQL's ChooseIndexColumnNames).
+// columnsInName is the part of an index's default name that its key and INCLUDE columns make.
 func columnsInName(cols []string) string {
 	var names []string
-	taken := map[string]bool{}
 	for _, col := range cols[:min(len(cols), catalog.MaxNameLen)] { // no more of them fit into a name
-		name := col
-		for i := 1; taken[name]; i++ {
-			name = col + strconv.Itoa(i)
-		}
-		names, taken[name] = append(names, name), true
+		names = appendColumnName(names, col)
 	}
 	return strings.Join(names, "_")
+}
+
+// appendColumnName appends the name of an index's column. One that comes again gets a number (PostgreSQL's
+// ChooseIndexColumnNames).
+func appendColumnName(names []string, col string) []string {
+	name := col
+	for i := 1; slices.Contains(names, name); i++ {
+		name = col + strconv.Itoa(i)
+	}
+	return append(names, name)
 }
 
 // addIndex adds a secondary index, and its constraint if there is one.
@@ -211,13 +150,26 @@ func refit(from, to *catalog.Table, ix *catalog.Index) error {
 		}
 		return c, nil
 	}
-	for _, ic := range ix.Columns {
-		c, err := column(ic.Column)
+	for i := range ix.Columns {
+		k := &ix.Columns[i]
+		if k.Column == 0 {
+			continue
+		}
+		c, err := column(k.Column)
 		if err != nil {
 			return err
 		}
-		if err := indexable(c.Type.OID); err != nil {
+		if err := fitClass(ix, k, c.Type.OID); err != nil {
 			return err
+		}
+	}
+	for _, id := range ix.Reads {
+		c, err := column(id)
+		if err != nil {
+			return err
+		}
+		if was := from.ColumnByID(id); c.Name != was.Name || c.Type != was.Type {
+			return &catalog.RestartError{Reason: "column " + was.Name + " was changed"}
 		}
 	}
 	for _, id := range ix.Stored {

@@ -196,6 +196,9 @@ func (x *Executor) renameColumn(ctx context.Context, s *ast.RenameStmt, to strin
 			return err
 		}
 	}
+	if err := x.renameInRowExprs(ctx, m, c, from); err != nil {
+		return err
+	}
 	return x.Session.Catalog().Write(ctx, m)
 }
 

@@ -3,9 +3,8 @@ package ddl
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
-	"strings"
+	"slices"
 
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
@@ -55,6 +54,18 @@ type rewrite struct {
 	check func(context.Context, catalog.Txn) error
 	// parallel: row and verify may be called by several goroutines at a time.
 	parallel bool
+	// generate: the rows' generated columns are computed, before they are verified.
+	generate bool
+	// eval is set during the pass, if there is something to compute.
+	eval RowEvaluator
+}
+
+// pageBytes is about how many bytes of rows are handled at a time. A row has many entries in an inverted index.
+func (r *rewrite) pageBytes() int64 {
+	if slices.ContainsFunc(r.indexes, (*catalog.Index).Inverted) {
+		return rewriteBytes / 32
+	}
+	return rewriteBytes
 }
 
 // rewrite makes the pass. REQUIRES: others can't write rows that it misses: the caller has
@@ -71,20 +82,27 @@ func (x *Executor) rewrite(ctx context.Context, r *rewrite) error {
 	return err
 }
 
-func (x *Executor) pass(ctx context.Context, r *rewrite) error {
+func (x *Executor) pass(ctx context.Context, r *rewrite) (err error) {
+	if r.generate || slices.ContainsFunc(r.indexes, func(ix *catalog.Index) bool { return !ix.Plain() }) {
+		if r.eval, err = x.RowExprs.Evaluator(ctx, r.to); err != nil {
+			return err
+		}
+		defer r.eval.Close()
+		r.parallel = false
+	}
 	if r.separate {
 		return x.rewriteSeparately(ctx, r)
 	}
 	t := x.Session.Catalog().Txn()
 	span := r.from.IndexSpan(&r.from.Primary)
 	for {
-		rows, rest, err := t.ScanSome(ctx, span, rewriteChunk, rewriteBytes)
+		rows, rest, err := t.ScanSome(ctx, span, rewriteChunk, r.pageBytes())
 		if err != nil {
 			return err
 		}
 		entries, order, err := x.encodeEntries(r, rows)
 		if err == nil {
-			err = putEntries(ctx, t, r, entries, order)
+			err = x.putEntries(ctx, t, r, entries, order)
 		}
 		if err != nil {
 			return err
@@ -148,7 +166,7 @@ func (c *chunk) run(ctx context.Context) error {
 	var taken *kv.ConditionFailedError
 	if errors.As(err, &taken) {
 		if e, ok := c.entries[string(taken.Key)]; ok && c.r.fresh {
-			err = duplicateKey(c.r.to, e.ix, e.row)
+			err = c.x.duplicateKey(c.r.to, e.ix, e.row)
 		} else {
 			c.careful = true // a concurrent writer's, for the same row perhaps
 			err = db.Run(ctx, "table rewrite", c.try)
@@ -158,7 +176,7 @@ func (c *chunk) run(ctx context.Context) error {
 }
 
 func (c *chunk) try(ctx context.Context, t catalog.Txn) error {
-	limit, most := int64(rewriteChunk), int64(rewriteBytes)
+	limit, most := int64(rewriteChunk), c.r.pageBytes()
 	if c.known {
 		limit, most = 0, math.MaxInt64
 	}
@@ -185,7 +203,7 @@ func (c *chunk) try(ctx context.Context, t catalog.Txn) error {
 		return err
 	}
 	if c.careful {
-		return putEntries(ctx, t, c.r, c.entries, order)
+		return c.x.putEntries(ctx, t, c.r, c.entries, order)
 	}
 	for _, k := range order {
 		// Rows that change meanwhile fail the commit, since they were read here: it does not
@@ -234,29 +252,48 @@ func (x *Executor) encodeEntries(r *rewrite, rows []kv.KeyValue) (map[string]ent
 				return nil, nil, err
 			}
 		}
+		if r.generate {
+			if err := r.eval.Generate(row); err != nil {
+				return nil, nil, err
+			}
+		}
 		if r.verify != nil {
 			if err := r.verify(row); err != nil {
 				return nil, nil, err
 			}
 		}
 		for _, ix := range r.indexes {
-			k, v, err := x.Rows.EncodeEntry(r.to, ix, row)
+			ks, e, err := x.entriesOf(r.eval, r.to, ix, row)
 			if err != nil {
 				return nil, nil, err
 			}
-			if _, twice := entries[string(k)]; twice {
-				return nil, nil, duplicateKey(r.to, ix, row)
+			for _, k := range ks {
+				if _, twice := entries[string(k)]; twice {
+					return nil, nil, x.duplicateKey(r.to, ix, e.row)
+				}
+				entries[string(k)] = e
 			}
-			entries[string(k)] = entry{ix, row, v}
-			order = append(order, k)
+			order = append(order, ks...)
 		}
 	}
 	return entries, order, nil
 }
 
+// entriesOf returns the keys of a row's entries in an index, and what the entries share. eval may be nil for a plain index.
+func (x *Executor) entriesOf(eval RowEvaluator, t *catalog.Table, ix *catalog.Index, row []types.Datum) (ks []keys.Key, e entry, err error) {
+	e = entry{ix: ix, row: row}
+	if !ix.Plain() {
+		if e.row, err = eval.IndexRow(ix, row); e.row == nil || err != nil {
+			return nil, e, err
+		}
+	}
+	ks, e.value, err = x.Rows.EncodeEntries(t, ix, e.row)
+	return ks, e, err
+}
+
 // putEntries writes index entries that must not be there with another value. The reads
 // belong to the transaction, so that a concurrent write of the same key is a conflict.
-func putEntries(ctx context.Context, t catalog.Txn, r *rewrite, entries map[string]entry, order []keys.Key) error {
+func (x *Executor) putEntries(ctx context.Context, t catalog.Txn, r *rewrite, entries map[string]entry, order []keys.Key) error {
 	if len(order) == 0 {
 		return nil
 	}
@@ -268,7 +305,7 @@ func putEntries(ctx context.Context, t catalog.Txn, r *rewrite, entries map[stri
 		e := entries[string(k)]
 		if have[i].Exists {
 			if r.fresh || string(have[i].Value) != string(e.value) {
-				return duplicateKey(r.to, e.ix, e.row)
+				return x.duplicateKey(r.to, e.ix, e.row)
 			}
 			continue // a writer was here
 		}
@@ -281,18 +318,13 @@ func putEntries(ctx context.Context, t catalog.Txn, r *rewrite, entries map[stri
 }
 
 // duplicateKey is PostgreSQL's error for a unique index that can't be built.
-func duplicateKey(t *catalog.Table, ix *catalog.Index, row []types.Datum) error {
+func (x *Executor) duplicateKey(t *catalog.Table, ix *catalog.Index, row []types.Datum) error {
 	e := pgerror.New(pgerrcode.UniqueViolation, "could not create unique index %q", ix.Name)
-	names, vals := make([]string, 0, len(ix.Columns)), make([]string, 0, len(ix.Columns))
-	for _, c := range ix.Columns {
-		for i := range t.Columns {
-			if t.Columns[i].ID == c.Column {
-				names = append(names, t.Columns[i].Name)
-				vals = append(vals, types.Text(t.Columns[i].Type.OID, row[i], nil))
-			}
-		}
+	key, err := x.Rows.DescribeKey(t, ix, row, x.Env)
+	if err != nil {
+		return err
 	}
-	e.Detail = fmt.Sprintf("Key (%s)=(%s) is duplicated.", strings.Join(names, ", "), strings.Join(vals, ", "))
+	e.Detail = "Key " + key + " is duplicated."
 	e.Table, e.Constraint = t.Name, ix.Name
 	return e
 }

@@ -51,8 +51,28 @@ type RowCodec interface {
 	// DecodeRow decodes a primary index entry into a value for each of table.Columns, in
 	// their order (columns in any state; missing ones as they read).
 	DecodeRow(table *catalog.Table, key keys.Key, value []byte) ([]types.Datum, error)
-	// EncodeEntry returns the entry of an index, the primary too, for a row of that shape.
-	EncodeEntry(table *catalog.Table, ix *catalog.Index, row []types.Datum) (keys.Key, []byte, error)
+	// EncodeEntries returns the keys of the entries of an index, the primary too, and their value. row is what
+	// RowEvaluator.IndexRow returns: for a plain index, a row of the table.
+	EncodeEntries(table *catalog.Table, ix *catalog.Index, row []types.Datum) ([]keys.Key, []byte, error)
+	// DescribeKey shows the key of such a row as errors do: (a, b)=(1, 2).
+	DescribeKey(table *catalog.Table, ix *catalog.Index, row []types.Datum, env *types.Env) (string, error)
+}
+
+// RowExprs checks and evaluates the expressions of indexes and generated columns. The session implements it.
+type RowExprs interface {
+	// Define checks an expression over the table's columns. column is the generated column, and nil for other uses.
+	Define(ctx context.Context, expr *ast.Node, table *catalog.Table, use catalog.ExprUse, column *catalog.Column) (catalog.RowExpr, error)
+	// Evaluator binds all such expressions of a table, as statements that write do.
+	Evaluator(ctx context.Context, table *catalog.Table) (RowEvaluator, error)
+}
+
+// RowEvaluator evaluates the expressions of a table over its rows. It is not safe for concurrent use.
+type RowEvaluator interface {
+	// IndexRow appends the values of an index's expressions to a row; nil if the index leaves the row out.
+	IndexRow(ix *catalog.Index, row []types.Datum) ([]types.Datum, error)
+	// Generate sets a row's generated columns.
+	Generate(row []types.Datum) error
+	Close()
 }
 
 // Clients knows which sessions are connected to the cluster. The session implements it.

@@ -205,10 +205,11 @@ func (b *tableBuilder) like(ctx context.Context, l *ast.TableLikeClause) error {
 		return err
 	}
 	const (
-		optDefaults = 1 << 3 // CREATE_TABLE_LIKE_DEFAULTS in parsenodes.h
-		optIdentity = 1 << 5
-		optIndexes  = 1 << 6
-		optAll      = 0x7fffffff
+		optDefaults  = 1 << 3 // CREATE_TABLE_LIKE_DEFAULTS in parsenodes.h
+		optGenerated = 1 << 4
+		optIdentity  = 1 << 5
+		optIndexes   = 1 << 6
+		optAll       = 0x7fffffff
 	)
 	if l.Options&(optIndexes|optIdentity) != 0 && l.Options != optAll && l.Options&optIndexes != 0 {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "LIKE INCLUDING INDEXES is not supported yet")
@@ -227,6 +228,9 @@ func (b *tableBuilder) like(ctx context.Context, l *ast.TableLikeClause) error {
 		}
 		b.t.NextColumn++
 		b.t.Columns = append(b.t.Columns, n)
+	}
+	if l.Options&optGenerated != 0 {
+		likeGenerated(b.t, src)
 	}
 	return nil
 }
@@ -258,6 +262,9 @@ func (b *tableBuilder) constraints(ctx context.Context, tableLevel []*ast.Constr
 		setSuffix(b.t, &b.t.Indexes[i])
 	}
 	for _, n := range b.newCols {
+		if err := b.x.bindGenerated(ctx, b.t, n); err != nil {
+			return err
+		}
 		if n.dflt == nil {
 			continue
 		}
@@ -339,13 +346,10 @@ func (x *Executor) newStorage(ctx context.Context) (uint32, error) {
 func (b *tableBuilder) key(ctx context.Context, c *ast.Constraint, cols []string) error {
 	x, t := b.x, b.t
 	if c.Indexname != "" {
-		return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "ADD CONSTRAINT ... USING INDEX is not supported yet"), c.Location)
+		return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "cannot use an existing index in CREATE TABLE"), c.Location)
 	}
 	if c.Deferrable || c.Initdeferred {
 		return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "deferrable constraints are not supported yet"), c.Location)
-	}
-	if c.NullsNotDistinct {
-		return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "NULLS NOT DISTINCT is not supported yet"), c.Location)
 	}
 	primary := c.Contype == ast.ConstrType_CONSTR_PRIMARY
 	if primary && t.Primary.ID != 0 {
@@ -354,7 +358,7 @@ func (b *tableBuilder) key(ctx context.Context, c *ast.Constraint, cols []string
 	if len(cols) > catalog.MaxIndexColumns {
 		return pgerror.New(pgerrcode.TooManyColumns, "cannot use more than %d columns in an index", catalog.MaxIndexColumns)
 	}
-	ix := catalog.Index{Unique: true, Primary: primary, Constraint: true, State: catalog.StatePublic}
+	ix := catalog.Index{Unique: true, Primary: primary, Constraint: true, NullsNotDistinct: c.NullsNotDistinct, State: catalog.StatePublic}
 	var ids []catalog.ColumnID
 	for _, name := range cols {
 		col := t.ColumnByName(name)
@@ -456,7 +460,7 @@ func (b *tableBuilder) taken(name string) bool {
 func setSuffix(t *catalog.Table, ix *catalog.Index) {
 	ix.Suffix = nil
 	for _, c := range t.Primary.Columns {
-		if !ix.HasColumn(c.Column) {
+		if ix.Inverted() || !ix.HasColumn(c.Column) {
 			ix.Suffix = append(ix.Suffix, c.Column)
 		}
 	}

@@ -154,7 +154,7 @@ func (o *insertOp) lockExisting(rt *runtime) error {
 			return err
 		}
 		for i := range resp {
-			if err := o.leadsTo(found[i], owners[i], resp[i]); err != nil {
+			if err := o.leadsTo(rt, found[i], owners[i], resp[i]); err != nil {
 				return err
 			}
 		}
@@ -165,17 +165,17 @@ func (o *insertOp) lockExisting(rt *runtime) error {
 
 // leadsTo notes the row that an entry leads to. If the row has lost the entry before it was locked, the entry counts
 // as not read.
-func (o *insertOp) leadsTo(e *entry, key keys.Key, row kv.GetResponse) error {
+func (o *insertOp) leadsTo(rt *runtime, e *entry, key keys.Key, row kv.GetResponse) error {
 	if row.Exists {
 		vals, err := rowio.DecodeRow(o.n.Table, key, row.Value)
 		if err != nil {
 			return err
 		}
-		now, err := e.ic.EncodeKey(vals)
+		now, err := o.t.appendEntries(rt, nil, e.ic, vals)
 		if err != nil {
 			return err
 		}
-		if now.Equal(e.key) {
+		if len(now) > 0 && now[0].key.Equal(e.key) {
 			e.leads = &located{key, row}
 			return nil
 		}

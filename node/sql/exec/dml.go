@@ -119,7 +119,7 @@ func (o *insertOp) prepare(rt *runtime, row []types.Datum) error {
 	attrs := append([]types.Datum(nil), row...)
 	p := pending{attrs: attrs, row: o.t.full(attrs)}
 	var err error
-	if p.entries, err = o.t.entries(p.row); err != nil {
+	if p.entries, err = o.t.entries(rt, p.row); err != nil {
 		return err
 	}
 	o.rows = append(o.rows, p)
@@ -328,13 +328,17 @@ func (o *lostKeysOp) next(rt *runtime, want int) (*Batch, error) {
 		}
 		row := o.t.full(old)
 		for _, ic := range o.t.codec.Indexes {
-			if !secondaryUnique(ic) || !ic.Unique(row) {
+			if !secondaryUnique(ic) {
 				continue
 			}
-			key, err := ic.EncodeKey(row)
+			entries, err := o.t.appendEntries(rt, nil, ic, row)
 			if err != nil {
 				return nil, err
 			}
+			if len(entries) == 0 || !entries[0].unique {
+				continue
+			}
+			key := entries[0].key
 			if err := rt.x.Eval.Grow(int64(len(key)) + entryBytes); err != nil {
 				return nil, err
 			}

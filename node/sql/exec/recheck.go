@@ -19,6 +19,9 @@ import (
 
 // keyReader decodes the columns of the scan's index from a row of the primary index.
 func keyReader(c *rowio.Codec, n *physical.Scan) *rowio.Reader {
+	if !n.Index.Plain() {
+		return nil // the scan's filter has all conditions
+	}
 	ids := slices.Clone(n.Index.Suffix)
 	for _, ic := range slices.Concat(n.Index.Columns, n.Table.Primary.Columns) {
 		ids = append(ids, ic.Column)
@@ -72,7 +75,7 @@ func newRescan(rt *runtime, n *physical.Scan) (*rescan, error) {
 // matches decodes the newest version of a row over the one that was read, and reports whether the
 // scan's conditions hold for it.
 func (s *rescan) matches(rt *runtime, e *kv.KeyValue, row []types.Datum) (bool, error) {
-	if s.n.Primary {
+	if s.n.Primary && s.r.key != nil {
 		if err := s.r.key.Decode(e.Key, e.Value, s.buf); err != nil {
 			return false, err
 		}

@@ -89,6 +89,8 @@ type scanOp struct {
 
 	keysHeld int64 // for keys and spans
 
+	search *search // finds the keys, if there is an inverted index to ask
+
 	// byKeys reads the rows instead, see lockByKeys; its own scan is unlocked.
 	byKeys   operator
 	unlocked bool
@@ -97,6 +99,10 @@ type scanOp struct {
 func (o *scanOp) close(rt *runtime) {
 	rt.release(o.held + o.entriesHeld + o.keysHeld)
 	o.held, o.entriesHeld, o.keysHeld = 0, 0, 0
+	if o.search != nil {
+		rt.release(o.search.held)
+		o.search = nil
+	}
 	if o.byKeys != nil {
 		o.byKeys.close(rt)
 	}
@@ -119,6 +125,12 @@ func (o *scanOp) start(rt *runtime) error {
 		return err
 	}
 	o.keys, o.spans, o.cond = a.keys, a.spans, a.cond
+	if o.n.Search != nil {
+		if o.search, err = newSearch(rt, o.n.Search, o.r.codec); o.search != nil || err != nil {
+			o.spans = nil
+			return err
+		}
+	}
 	if n := len(o.keys) + len(o.spans); n > getMany {
 		if err := rt.keep(int64(n) * keyBytes); err != nil {
 			return err
@@ -188,6 +200,8 @@ func (o *scanOp) read(rt *runtime, want int) (more bool, err error) {
 		return true, o.fetch(rt)
 	case len(o.keys) > 0:
 		o.page, err = o.readKeys(rt, want)
+	case o.search != nil && !o.search.done:
+		o.keys, err = o.search.next(rt, min(getMany, max(want, 16)))
 	case len(o.spans) > 0:
 		o.page, err = o.readSpan(rt, want)
 	default:

@@ -58,8 +58,11 @@ func (t *tableWriter) full(row []types.Datum) []types.Datum {
 	return out
 }
 
-// check applies NOT NULL and CHECK to a new row.
+// check completes a new row with its generated columns, and applies NOT NULL and CHECK to it.
 func (t *tableWriter) check(rt *runtime, row []types.Datum) error {
+	if err := t.generate(rt, row); err != nil {
+		return err
+	}
 	for i, a := range t.w.Attrs {
 		if row[i].IsNull() && a.State.Writable() && (a.NotNull || t.w.Table.Primary.HasColumn(a.ID)) {
 			e := pgerror.New(pgerrcode.NotNullViolation, "null value in column \"%s\" of relation \"%s\" violates not-null constraint", a.Name, t.w.Table.Name)
@@ -134,6 +137,7 @@ func unchanged(seen hlc.Timestamp) kv.Condition {
 type entry struct {
 	ic     *rowio.IndexCodec
 	key    keys.Key
+	row    []types.Datum // of the index: see logical.Computed.IndexRow
 	unique bool
 	resp   kv.GetResponse
 	locked bool     // as resp was read
@@ -147,24 +151,22 @@ type located struct {
 }
 
 // entries computes the keys of a new row in the indexes that writers maintain.
-func (t *tableWriter) entries(row []types.Datum) ([]entry, error) {
-	out := make([]entry, 0, len(t.codec.Indexes))
+func (t *tableWriter) entries(rt *runtime, row []types.Datum) (out []entry, err error) {
+	out = make([]entry, 0, len(t.codec.Indexes))
 	for _, ic := range t.codec.Indexes {
 		if !ic.Index.Primary && !ic.Index.State.Writable() {
 			continue
 		}
-		key, err := ic.EncodeKey(row)
-		if err != nil {
+		if out, err = t.appendEntries(rt, out, ic, row); err != nil {
 			return nil, err
 		}
-		out = append(out, entry{ic: ic, key: key, unique: ic.Unique(row)})
 	}
 	return out, nil
 }
 
 // put writes an entry.
-func (t *tableWriter) put(rt *runtime, e *entry, row []types.Datum, cond kv.Condition) error {
-	value, err := e.ic.EncodeValue(row)
+func (t *tableWriter) put(rt *runtime, e *entry, cond kv.Condition) error {
+	value, err := e.ic.EncodeValue(e.row)
 	if err != nil {
 		return err
 	}
@@ -172,7 +174,7 @@ func (t *tableWriter) put(rt *runtime, e *entry, row []types.Datum, cond kv.Cond
 	err = rt.kv.Put(rt.ctx, e.key, value, cond)
 	// Earlier writes may have been sent with this one. The session knows the tables that they belong to.
 	if f, ok := err.(*kv.ConditionFailedError); ok && f.Key.Equal(e.key) { //nolint:errorlint // exact: see kv.PartialError
-		return t.duplicate(rt, e.ic, row, f)
+		return t.duplicate(rt, e.ic, e.row, f)
 	}
 	return err
 }
@@ -184,34 +186,17 @@ func (t *tableWriter) delete(rt *runtime, key keys.Key, cond kv.Condition) error
 
 // duplicate is PostgreSQL's unique violation.
 func (t *tableWriter) duplicate(rt *runtime, ic *rowio.IndexCodec, row []types.Datum, cause error) error {
-	vals := make([]types.Datum, len(ic.Index.Columns))
-	for i, c := range ic.Index.Columns {
-		for j := range t.w.Table.Columns {
-			if t.w.Table.Columns[j].ID == c.Column {
-				vals[i] = row[j]
-			}
-		}
-	}
-	return uniqueViolation(t.w.Table, ic.Index, vals, rt.x.Eval.Env, rt.ec.MayRead, cause)
+	return uniqueViolation(ic, row, rt.x.Eval.Env, rt.ec.MayRead, cause)
 }
 
-func uniqueViolation(t *catalog.Table, ix *catalog.Index, vals []types.Datum, env *types.Env, mayRead func(*catalog.Table) bool, cause error) error {
-	var cols, texts []string
-	for i, c := range ix.Columns {
-		a := t.ColumnByID(c.Column)
-		if a == nil {
-			continue
-		}
-		cols = append(cols, catalog.QuoteIdent(a.Name))
-		texts = append(texts, types.Text(a.Type.OID, vals[i], env))
-	}
-	name := ix.Name
+func uniqueViolation(ic *rowio.IndexCodec, row []types.Datum, env *types.Env, mayRead func(*catalog.Table) bool, cause error) error {
+	t, name := ic.Table, ic.Index.Name
 	e := pgerror.Wrap(cause, pgerrcode.UniqueViolation, "duplicate key value violates unique constraint \"%s\"", name)
 	e.Table, e.Constraint = t.Name, name
 	if mayRead != nil && !mayRead(t) {
 		return e
 	}
-	return e.WithDetail("Key (%s)=(%s) already exists.", strings.Join(cols, ", "), strings.Join(texts, ", "))
+	return e.WithDetail("Key %s already exists.", ic.DescribeKey(row, env))
 }
 
 // DuplicateKey turns a condition that failed when a write landed (at commit) into the unique
@@ -227,23 +212,9 @@ func DuplicateKey(tables []*catalog.Table, err *kv.ConditionFailedError, env *ty
 			if len(err.Key) <= len(ic.Prefix()) || string(err.Key[:len(ic.Prefix())]) != string(ic.Prefix()) {
 				continue
 			}
-			row := make([]types.Datum, len(t.Columns))
-			var cols []rowio.Column
-			for _, kc := range ic.Index.Columns {
-				for j := range t.Columns {
-					if t.Columns[j].ID == kc.Column {
-						cols = append(cols, rowio.Column{Pos: j, Slot: j})
-					}
-				}
+			if row, derr := c.DecodeKeyRow(ic, err.Key, err.Actual); derr == nil {
+				return uniqueViolation(ic, row, env, mayRead, err)
 			}
-			if derr := c.NewReader(ic, cols).Decode(err.Key, err.Actual, row); derr != nil {
-				continue
-			}
-			vals := make([]types.Datum, len(cols))
-			for i, col := range cols {
-				vals[i] = row[col.Pos]
-			}
-			return uniqueViolation(t, ic.Index, vals, env, mayRead, err)
 		}
 	}
 	return err
@@ -342,12 +313,12 @@ func (t *tableWriter) insertRows(rt *runtime, rows []pending, blind bool) error 
 func (t *tableWriter) insertRow(rt *runtime, p *pending, blind bool) error {
 	for j := range p.entries {
 		if e := &p.entries[j]; e.unique && t.taken(e) {
-			return t.duplicate(rt, e.ic, p.row, nil)
+			return t.duplicate(rt, e.ic, e.row, nil)
 		}
 	}
 	for j := range p.entries {
 		e := &p.entries[j]
-		if err := t.put(rt, e, p.row, t.cond(e, blind)); err != nil {
+		if err := t.put(rt, e, t.cond(e, blind)); err != nil {
 			return err
 		}
 	}
@@ -362,15 +333,19 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 	}
 	var fresh []pending
 	var changed []entry
-	type change struct {
-		ic  *rowio.IndexCodec
-		old keys.Key
-	}
-	var gone []change
+	var gone []entry
 	// If a column has changed that others may refer to: oldKey, and the unique keys that the row leaves. A writer
 	// that wants one of those waits for the outcome.
 	var lost []keys.Key
 	for _, ic := range t.codec.Indexes {
+		if !ic.Index.Plain() {
+			left, added, err := t.changeEntries(rt, ic, oldKey, old, row)
+			if err != nil {
+				return err
+			}
+			gone, changed = append(gone, left...), append(changed, added...)
+			continue
+		}
 		primary := ic.Index.Primary
 		newKey, err := ic.EncodeKey(row)
 		if err != nil {
@@ -385,7 +360,7 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 		writable := primary || ic.Index.State.Writable()
 		if string(was) == string(newKey) {
 			if primary {
-				err = t.put(rt, &entry{ic: ic, key: newKey}, row, unchanged(seen))
+				err = t.put(rt, &entry{ic: ic, key: newKey, row: row}, unchanged(seen))
 			} else {
 				err = t.rewrite(rt, ic, newKey, oldKey, old, row)
 			}
@@ -394,19 +369,21 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 			}
 			continue
 		}
-		gone = append(gone, change{ic, was})
+		gone = append(gone, entry{ic: ic, key: was, row: old, unique: !primary && ic.Unique(old)})
 		if (primary || ic.Index.Unique) && len(lost) == 0 {
 			lost = append(lost, oldKey)
 		}
-		if !primary && ic.Unique(old) {
-			lost = append(lost, was)
-		}
 		if writable {
-			changed = append(changed, entry{ic: ic, key: newKey, unique: ic.Unique(row)})
+			changed = append(changed, entry{ic: ic, key: newKey, row: row, unique: ic.Unique(row)})
 		}
 	}
-	if len(gone) == 0 {
+	if len(gone)+len(changed) == 0 {
 		return nil
+	}
+	for i := range gone {
+		if gone[i].unique {
+			lost = append(lost, gone[i].key)
+		}
 	}
 	fresh = []pending{{row: row, entries: changed}}
 	lock := newKeys
@@ -419,11 +396,11 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 	for _, g := range gone {
 		var err error
 		if g.ic.Index.Primary {
-			if err = t.delete(rt, g.old, unchanged(seen)); err == nil && len(g.old) < txn.MaxKeyBytes {
-				err = rt.kv.Delete(rt.ctx, moveKey(g.old), kv.Condition{})
+			if err = t.delete(rt, g.key, unchanged(seen)); err == nil && len(g.key) < txn.MaxKeyBytes {
+				err = rt.kv.Delete(rt.ctx, moveKey(g.key), kv.Condition{})
 			}
 		} else {
-			err = t.forget(rt, g.ic, g.old, oldKey, old)
+			err = t.forget(rt, g.ic, g.key, oldKey, g.row)
 		}
 		if err != nil {
 			return err
@@ -473,12 +450,14 @@ func (t *tableWriter) deleteRow(rt *runtime, key keys.Key, seen hlc.Timestamp, o
 			}
 			continue
 		}
-		k, err := ic.EncodeKey(old)
+		entries, err := t.appendEntries(rt, nil, ic, old)
 		if err != nil {
 			return err
 		}
-		if err := t.forget(rt, ic, k, key, old); err != nil {
-			return err
+		for i := range entries {
+			if err := t.forget(rt, ic, entries[i].key, key, entries[i].row); err != nil {
+				return err
+			}
 		}
 	}
 	return nil

@@ -9,22 +9,6 @@ import (
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// btreeClasses maps types to their default btree operator class.
-var btreeClasses = sync.OnceValue(func() map[types.OID]int64 {
-	m := map[types.OID]int64{}
-	t := all()[catalog.CatalogSchema]["pg_opclass"]
-	rows, err := t.static.load(t)
-	if err != nil {
-		panic(err) // the embedded file is part of the build
-	}
-	for _, r := range rows {
-		if r[t.pos["opcmethod"]].Int() == 403 && r[t.pos["opcdefault"]].Bool() {
-			m[types.OID(r[t.pos["opcintype"]].Int())] = r[t.pos["oid"]].Int()
-		}
-	}
-	return m
-})
-
 // indexDef is pg_get_indexdef.
 func (s *snapshot) indexDef(t *catalog.Table, ix *catalog.Index, column int, pretty bool, path catalog.Path) string {
 	if column > 0 {
@@ -34,7 +18,7 @@ func (s *snapshot) indexDef(t *catalog.Table, ix *catalog.Index, column int, pre
 			}
 			return ""
 		}
-		return catalog.QuoteIdent(t.ColumnByID(ix.Columns[column-1].Column).Name)
+		return s.keyText(t, &ix.Columns[column-1], pretty, path)
 	}
 	var b strings.Builder
 	b.WriteString("CREATE ")
@@ -45,15 +29,12 @@ func (s *snapshot) indexDef(t *catalog.Table, ix *catalog.Index, column int, pre
 	if !pretty || !s.visible(t.Schema, t.Name, path) {
 		b.WriteString(catalog.QuoteIdent(s.schemaName(t.Schema)) + ".")
 	}
-	b.WriteString(catalog.QuoteIdent(t.Name) + " USING btree (")
+	b.WriteString(catalog.QuoteIdent(t.Name) + " USING " + ix.MethodName() + " (")
 	for i, c := range ix.Columns {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		b.WriteString(catalog.QuoteIdent(t.ColumnByID(c.Column).Name))
-		if c.OpClass != "" && strings.HasSuffix(c.OpClass, "_pattern_ops") {
-			b.WriteString(" " + c.OpClass)
-		}
+		b.WriteString(s.keyText(t, &c, pretty, path) + s.keyOptions(t, ix, &c, path))
 		if c.Dir == catalog.Descending {
 			b.WriteString(" DESC")
 			if !c.NullsFirst {
@@ -67,18 +48,29 @@ func (s *snapshot) indexDef(t *catalog.Table, ix *catalog.Index, column int, pre
 	if len(ix.Stored) > 0 {
 		b.WriteString(" INCLUDE (" + columnList(t, ix.Stored) + ")")
 	}
+	if ix.NullsNotDistinct {
+		b.WriteString(" NULLS NOT DISTINCT")
+	}
 	if len(ix.Options) > 0 {
 		b.WriteString(" WITH (" + optionList(ix.Options) + ")")
+	}
+	if e := s.expr(ix.Predicate, path); e != "" && pretty {
+		b.WriteString(" WHERE " + builtins.Short(e))
+	} else if e != "" {
+		b.WriteString(" WHERE " + e)
 	}
 	return b.String()
 }
 
-// optionList prints options as pg_get_indexdef does: values quoted.
+// optionList prints options as pg_get_indexdef does: values quoted, unless they are plain words.
 func optionList(opts []string) string {
 	out := make([]string, 0, len(opts))
 	for _, o := range opts {
 		n, v, _ := strings.Cut(o, "=")
-		out = append(out, n+"='"+strings.ReplaceAll(v, "'", "''")+"'")
+		if catalog.QuoteIdent(v) != v {
+			v = "'" + strings.ReplaceAll(v, "'", "''") + "'"
+		}
+		out = append(out, n+"="+v)
 	}
 	return strings.Join(out, ", ")
 }
@@ -99,6 +91,9 @@ func (s *snapshot) constraintDef(t *catalog.Table, c *catalog.Constraint, pretty
 	switch c.Kind {
 	case catalog.PrimaryKeyConstraint, catalog.UniqueConstraint:
 		b.WriteString(map[catalog.ConstraintKind]string{catalog.PrimaryKeyConstraint: "PRIMARY KEY", catalog.UniqueConstraint: "UNIQUE"}[c.Kind])
+		if ix := t.IndexByID(c.Index); ix != nil && ix.NullsNotDistinct {
+			b.WriteString(" NULLS NOT DISTINCT")
+		}
 		b.WriteString(" (" + columnList(t, c.Columns) + ")")
 		if ix := t.IndexByID(c.Index); ix != nil && len(ix.Stored) > 0 {
 			b.WriteString(" INCLUDE (" + columnList(t, ix.Stored) + ")")

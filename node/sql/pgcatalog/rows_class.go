@@ -89,7 +89,7 @@ func (s *scan) tableClass(snap *snapshot, t *catalog.Table) error {
 		if err != nil {
 			return err
 		}
-		err = s.class(ix.ID, ix.Name, t.Schema, t.Owner, 'i', btreeAM, len(ix.Columns)+len(ix.Stored),
+		err = s.class(ix.ID, ix.Name, t.Schema, t.Owner, 'i', accessMethod(ix), len(ix.Columns)+len(ix.Stored),
 			"relpersistence", byte(t.Persistence), "relpages", 1, "reltuples", tuples, "reloptions", opts)
 		if err != nil {
 			return err
@@ -176,9 +176,8 @@ func pgAttribute(s *scan) error {
 			if skip(ix.ID) {
 				continue
 			}
-			for i, id := range indexColumns(ix) {
-				c := *t.ColumnByID(id)
-				if err := s.attribute(ix.ID, i+1, &catalog.Column{Name: c.Name, Type: c.Type, StatTarget: -1}); err != nil {
+			for i, c := range indexAttributes(t, ix) {
+				if err := s.attribute(ix.ID, i+1, &c); err != nil {
 					return err
 				}
 			}
@@ -225,6 +224,10 @@ func (s *scan) attribute(rel catalog.ID, num int, c *catalog.Column) error {
 	if c.Identity != catalog.NoIdentity {
 		identity = string(rune(c.Identity))
 	}
+	generated := ""
+	if c.Generated != "" {
+		generated = "s"
+	}
 	collation := t.Collation
 	switch c.Collation {
 	case "C":
@@ -238,8 +241,8 @@ func (s *scan) attribute(rel catalog.ID, num int, c *catalog.Column) error {
 	}
 	return s.row("attrelid", rel, "attname", c.Name, "atttypid", c.Type.OID, "attstattarget", c.StatTarget, "attlen", t.Len,
 		"attnum", num, "attndims", dims, "attcacheoff", -1, "atttypmod", c.Type.Mod, "attbyval", t.ByVal, "attalign", t.Align,
-		"attstorage", t.Storage, "attcompression", "", "attnotnull", c.NotNull, "atthasdef", c.Default != "", "atthasmissing", c.HasMissing,
-		"attidentity", identity, "attgenerated", "", "attisdropped", false, "attislocal", true, "attinhcount", 0,
+		"attstorage", t.Storage, "attcompression", "", "attnotnull", c.NotNull, "atthasdef", c.Expression() != "", "atthasmissing", c.HasMissing,
+		"attidentity", identity, "attgenerated", generated, "attisdropped", false, "attislocal", true, "attinhcount", 0,
 		"attcollation", collation, "attmissingval", missing)
 }
 
@@ -253,10 +256,10 @@ func pgAttrdef(s *scan) error {
 			continue
 		}
 		for _, c := range t.VisibleColumns() {
-			if c.Default == "" {
+			if c.Expression() == "" {
 				continue
 			}
-			if err := s.row("oid", attrdefOID(t.ID, c.ID), "adrelid", t.ID, "adnum", c.ID, "adbin", snap.expr(c.Default, s.q.Path)); err != nil {
+			if err := s.row("oid", attrdefOID(t.ID, c.ID), "adrelid", t.ID, "adnum", c.ID, "adbin", snap.expr(c.Expression(), s.q.Path)); err != nil {
 				return err
 			}
 		}
@@ -284,13 +287,7 @@ func pgIndex(s *scan) error {
 			}
 			var classes, collations, options []int64
 			for _, c := range ix.Columns {
-				col := t.ColumnByID(c.Column)
-				classes = append(classes, opclassOf(col.Type.OID))
-				var coll int64
-				if ty, ok := types.Lookup(col.Type.OID); ok {
-					coll = int64(ty.Collation)
-				}
-				collations = append(collations, coll)
+				classes, collations = append(classes, keyClass(t, ix, &c)), append(collations, keyCollation(t, &c))
 				var o int64 // INDOPTION_DESC, INDOPTION_NULLS_FIRST
 				if c.Dir == catalog.Descending {
 					o |= 1
@@ -300,7 +297,8 @@ func pgIndex(s *scan) error {
 				}
 				options = append(options, o)
 			}
-			err := s.row("indexrelid", ix.ID, "indrelid", t.ID, "indnatts", len(ix.Columns)+len(ix.Stored), "indnkeyatts", len(ix.Columns),
+			exprs, predicate := snap.indexExprs(ix, s.q.Path)
+			err := s.row("indexprs", exprs, "indpred", predicate, "indexrelid", ix.ID, "indrelid", t.ID, "indnatts", len(ix.Columns)+len(ix.Stored), "indnkeyatts", len(ix.Columns),
 				"indisunique", ix.Unique, "indnullsnotdistinct", ix.NullsNotDistinct, "indisprimary", ix.Primary, "indisexclusion", false,
 				"indimmediate", true, "indisclustered", false, "indisvalid", ix.State == catalog.StatePublic, "indcheckxmin", false,
 				"indisready", ix.State >= catalog.StateWriteOnly, "indislive", true, "indisreplident", false,

@@ -146,6 +146,9 @@ func (s *scan) infoColumn(snap *snapshot, schema, table string, num int, c *cata
 	if c.Default != "" {
 		row = append(row, "column_default", snap.expr(c.Default, s.q.Path))
 	}
+	if c.Generated != "" {
+		row = append(row, "is_generated", "ALWAYS", "generation_expression", snap.expr(c.Generated, s.q.Path))
+	}
 	row = append(row, typeFacets(c.Type)...)
 	if c.Collation != "" {
 		row = append(row, "collation_catalog", db, "collation_schema", catalog.CatalogSchema, "collation_name", c.Collation)

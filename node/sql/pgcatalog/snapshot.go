@@ -8,7 +8,6 @@ import (
 	"sync"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
-	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // snapshot is all objects of a database as statements see them, several at once perhaps.
@@ -293,20 +292,4 @@ func ordinals(ids []catalog.ColumnID) []int64 {
 		out = append(out, int64(id))
 	}
 	return out
-}
-
-// btree operator classes by type, for pg_index.indclass: the OIDs of opclasses that
-// PostgreSQL fixes.
-func opclassOf(oid types.OID) int64 {
-	ops := btreeClasses()
-	if c, ok := ops[oid]; ok {
-		return c
-	}
-	if oid == types.OIDVarChar {
-		return ops[types.OIDText]
-	}
-	if t, ok := types.Lookup(oid); ok && t.IsArray() {
-		return ops[types.OIDAnyArray]
-	}
-	return 0
 }

@@ -238,6 +238,8 @@ func (x *explainer) show(n physical.Node) *shown {
 		for i, k := range v.Key {
 			if c := v.Scan.Table.ColumnByID(v.Scan.Index.Columns[i].Column); c != nil {
 				l = append(l, fmt.Sprintf("(%s = %s)", c.Name, x.expr(k)))
+			} else {
+				l = append(l, fmt.Sprintf("(%s = %s)", v.Scan.Index.Columns[i].ShortExpr(), x.expr(k)))
 			}
 		}
 		s.props = append(s.props, prop{"Lookup Cond", and(l)})
@@ -330,6 +332,8 @@ func (x *explainer) scan(s *shown, v *physical.Scan) {
 		name = "rowid"
 	}
 	switch {
+	case v.Search != nil:
+		s.title = fmt.Sprintf("Index Scan using %s on %s", v.Search.Index.Name, on)
 	case whole && v.Index.Primary && !v.Ordered:
 		s.title = "Seq Scan on " + on
 	case !v.Index.Primary && !v.Primary:

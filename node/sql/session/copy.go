@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -81,7 +82,7 @@ func (s *Session) bindCopyTable(ctx context.Context, c *copyStatement) error {
 	}
 	c.table = t
 	if len(c.node.Attlist) == 0 {
-		c.columns = t.VisibleColumns()
+		c.columns = slices.DeleteFunc(t.VisibleColumns(), func(col *catalog.Column) bool { return col.Generated != "" })
 		return nil
 	}
 	seen := map[string]bool{}
@@ -90,6 +91,9 @@ func (s *Session) bindCopyTable(ctx context.Context, c *copyStatement) error {
 		col := t.ColumnByName(name)
 		if col == nil || col.Hidden {
 			return pgerror.New(pgerrcode.UndefinedColumn, "column %q of relation %q does not exist", name, t.Name)
+		}
+		if col.Generated != "" {
+			return pgerror.New(pgerrcode.InvalidColumnReference, "column %q is a generated column", name).WithDetail("Generated columns cannot be used in COPY.")
 		}
 		if seen[name] {
 			return pgerror.New(pgerrcode.DuplicateColumn, "column %q specified more than once", name)

@@ -201,6 +201,9 @@ func (s *Session) index(ctx context.Context, st *parser.Statement, name *ast.Ran
 
 // splitKey encodes the values of a prefix of an index's key.
 func (s *Session) splitKey(ctx context.Context, t *catalog.Table, ix *catalog.Index, row []*ast.Node) ([]byte, error) {
+	if ix.Inverted() {
+		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "SPLIT AT is not supported for a %s index", ix.Method)
+	}
 	cols := t.KeyColumns(ix)
 	if len(row) == 0 || len(row) > len(cols) {
 		return nil, pgerror.New(pgerrcode.SyntaxError, "SPLIT AT has %d values, the key of %q has %d columns", len(row), ix.Name, len(cols)).
@@ -213,7 +216,7 @@ func (s *Session) splitKey(ctx context.Context, t *catalog.Table, ix *catalog.In
 	ic := codec.Index(ix)
 	key := append([]byte(nil), ic.Prefix()...)
 	for i, e := range row {
-		v, err := s.evalConstant(ctx, e, t.ColumnByID(cols[i].Column).Type.OID)
+		v, err := s.evalConstant(ctx, e, t.KeyType(&cols[i]).OID)
 		if err != nil {
 			return nil, err
 		}

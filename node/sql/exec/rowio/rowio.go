@@ -105,13 +105,18 @@ func (c *Codec) Index(ix *catalog.Index) *IndexCodec {
 
 func newIndexCodec(t *catalog.Table, ix *catalog.Index) (*IndexCodec, error) {
 	c := &IndexCodec{Table: t, Index: ix, prefix: t.IndexPrefix(ix), unique: ix.Unique || ix.Primary}
+	exprs := 0
 	key := func(ic catalog.IndexColumn) (keyCol, error) {
-		pos := position(t, ic.Column)
-		if pos < 0 {
+		k := keyCol{pos: position(t, ic.Column), id: int16(ic.Column), nullsFirst: ic.NullsFirst}
+		if ic.Column == 0 {
+			k.pos, k.id = len(t.Columns)+exprs, int16(firstExprID+exprs)
+			exprs++
+		}
+		if k.pos < 0 {
 			return keyCol{}, fmt.Errorf("rowio: index %s of table %s has key column %d, which the table does not have", ix.Name, t.Name, ic.Column)
 		}
-		a := &t.Columns[pos]
-		k := keyCol{pos: pos, id: int16(ic.Column), oid: a.Type.OID, mod: a.Type.Mod, nullsFirst: ic.NullsFirst}
+		typ := t.KeyType(&ic)
+		k.oid, k.mod = typ.OID, typ.Mod
 		if ic.Dir == catalog.Descending {
 			k.dir = encoding.Descending
 		}
@@ -123,7 +128,9 @@ func newIndexCodec(t *catalog.Table, ix *catalog.Index) (*IndexCodec, error) {
 			return nil, err
 		}
 		c.own = append(c.own, k)
-		c.value = append(c.value, valueCol{pos: k.pos, id: k.id, key: true, oid: k.oid, mod: k.mod})
+		if ic.Column != 0 || c.unique { // only the error about a duplicate reads an expression's value
+			c.value = append(c.value, valueCol{pos: k.pos, id: k.id, key: true, oid: k.oid, mod: k.mod})
+		}
 	}
 	for _, id := range ix.Suffix {
 		k, err := key(catalog.IndexColumn{Column: id})
@@ -132,6 +139,10 @@ func newIndexCodec(t *catalog.Table, ix *catalog.Index) (*IndexCodec, error) {
 		}
 		c.suffix = append(c.suffix, k)
 		c.value = append(c.value, valueCol{pos: k.pos, id: k.id, key: true, oid: k.oid, mod: k.mod, suffix: true})
+	}
+	if ix.Inverted() {
+		c.value = nil
+		return c, nil
 	}
 	stored := ix.Stored
 	if ix.Primary {
@@ -188,10 +199,12 @@ func (c *IndexCodec) HasNull(row []types.Datum) bool {
 }
 
 // Unique reports whether the row's entry must be the only one with its key.
-func (c *IndexCodec) Unique(row []types.Datum) bool { return c.unique && !c.HasNull(row) }
+func (c *IndexCodec) Unique(row []types.Datum) bool {
+	return c.unique && (c.Index.NullsNotDistinct || !c.HasNull(row))
+}
 
 // EncodeKey returns the key of a row's entry in fresh memory. row has a value for each of
-// the table's columns.
+// the table's columns, then for each of the index's expressions. The index is not inverted.
 func (c *IndexCodec) EncodeKey(row []types.Datum) (keys.Key, error) {
 	dst := make([]byte, len(c.prefix), len(c.prefix)+16*(len(c.own)+len(c.suffix)))
 	copy(dst, c.prefix)
@@ -206,7 +219,7 @@ func (c *IndexCodec) appendKey(dst []byte, row []types.Datum) ([]byte, error) {
 			return nil, err
 		}
 	}
-	if c.unique && !c.HasNull(row) {
+	if c.Unique(row) {
 		return dst, nil
 	}
 	for i := range c.suffix {
@@ -227,7 +240,7 @@ func (c *IndexCodec) AppendKeyValue(dst []byte, i int, d types.Datum) ([]byte, e
 // EncodeValue returns the value of a row's entry in fresh memory.
 func (c *IndexCodec) EncodeValue(row []types.Datum) ([]byte, error) {
 	dst := rowenc.BeginRow(make([]byte, 0, 16+12*len(c.value)))
-	inKey := !(c.unique && !c.HasNull(row)) // the suffix is part of the key
+	inKey := !c.Unique(row) // the suffix is part of the key
 	prev := int16(0)
 	var err error
 	for i := range c.value {
@@ -365,15 +378,11 @@ func DecodeRow(t *catalog.Table, key keys.Key, value []byte) ([]types.Datum, err
 	return out, v.(*Reader).Decode(key, value, out)
 }
 
-// EncodeEntry returns the entry of an index for a row with a value for each of table.Columns.
+// EncodeEntry returns the entry of a plain index for a row with a value for each of table.Columns.
 func EncodeEntry(t *catalog.Table, ix *catalog.Index, row []types.Datum) (keys.Key, []byte, error) {
-	c, err := For(t)
+	ic, err := codecOf(t, ix)
 	if err != nil {
 		return nil, nil, err
-	}
-	ic := c.Index(ix)
-	if ic == nil {
-		return nil, nil, fmt.Errorf("rowio: index %s does not fit table %s", ix.Name, t.Name)
 	}
 	key, err := ic.EncodeKey(row)
 	if err != nil {
@@ -389,11 +398,6 @@ type RowCodec struct{}
 // DecodeRow is DecodeRow.
 func (RowCodec) DecodeRow(t *catalog.Table, key keys.Key, value []byte) ([]types.Datum, error) {
 	return DecodeRow(t, key, value)
-}
-
-// EncodeEntry is EncodeEntry.
-func (RowCodec) EncodeEntry(t *catalog.Table, ix *catalog.Index, row []types.Datum) (keys.Key, []byte, error) {
-	return EncodeEntry(t, ix, row)
 }
 
 // Missing returns what a row that lacks the column holds (catalog.Column.HasMissing).

@@ -60,7 +60,9 @@ type (
 	FuncCall                        = pg.FuncCall
 	GrantRoleStmt                   = pg.GrantRoleStmt
 	GrantStmt                       = pg.GrantStmt
+	IndexElem                       = pg.IndexElem
 	IndexStmt                       = pg.IndexStmt
+	InferClause                     = pg.InferClause
 	InsertStmt                      = pg.InsertStmt
 	JoinExpr                        = pg.JoinExpr
 	JoinType                        = pg.JoinType
@@ -227,6 +229,7 @@ const (
 	AlterTableType_AT_DropCluster                = pg.AlterTableType_AT_DropCluster
 	AlterTableType_AT_DropColumn                 = pg.AlterTableType_AT_DropColumn
 	AlterTableType_AT_DropConstraint             = pg.AlterTableType_AT_DropConstraint
+	AlterTableType_AT_DropExpression             = pg.AlterTableType_AT_DropExpression
 	AlterTableType_AT_DropIdentity               = pg.AlterTableType_AT_DropIdentity
 	AlterTableType_AT_DropNotNull                = pg.AlterTableType_AT_DropNotNull
 	AlterTableType_AT_EnableTrigAll              = pg.AlterTableType_AT_EnableTrigAll
@@ -330,6 +333,7 @@ const (
 	SetOperation_SETOP_INTERSECT                 = pg.SetOperation_SETOP_INTERSECT
 	SetOperation_SETOP_NONE                      = pg.SetOperation_SETOP_NONE
 	SetOperation_SETOP_UNION                     = pg.SetOperation_SETOP_UNION
+	SortByDir_SORTBY_ASC                         = pg.SortByDir_SORTBY_ASC
 	SortByDir_SORTBY_DESC                        = pg.SortByDir_SORTBY_DESC
 	SortByNulls_SORTBY_NULLS_FIRST               = pg.SortByNulls_SORTBY_NULLS_FIRST
 	SortByNulls_SORTBY_NULLS_LAST                = pg.SortByNulls_SORTBY_NULLS_LAST

@@ -59,6 +59,9 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 		switch {
 		case e == nil && val.GetSetToDefault() != nil:
 			e, err = b.defaultExpr(a)
+		case a.Generated != "":
+			return out, b.errorf(-1, pgerrcode.GeneratedAlways, "column \"%s\" can only be updated to DEFAULT", a.Name).
+				WithDetail("Column \"%s\" is a generated column.", a.Name)
 		case a.Identity == catalog.IdentityAlways:
 			return out, b.errorf(-1, pgerrcode.GeneratedAlways, "column \"%s\" can only be updated to DEFAULT", a.Name).
 				WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", a.Name)

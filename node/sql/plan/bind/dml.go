@@ -104,6 +104,9 @@ func (b *Binder) insert(s *ast.InsertStmt, outer *scope) (logical.Node, error) {
 	if n.Checks, err = b.checks(t, n.Attrs, n.Row); err != nil {
 		return nil, err
 	}
+	if n.Computed, err = b.computed(t); err != nil {
+		return nil, err
+	}
 	if c := s.OnConflictClause; c != nil && c.Action != ast.OnConflictAction_ONCONFLICT_NONE {
 		if n.Conflict, err = b.conflict(c, rel, n, s.Relation); err != nil {
 			return nil, err
@@ -175,6 +178,10 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 		return s.Override == ast.OverridingKind_OVERRIDING_USER_VALUE && a.Identity != catalog.NoIdentity
 	}
 	identity := func(a *catalog.Column) error {
+		if a.Generated != "" {
+			return b.errorf(-1, pgerrcode.GeneratedAlways, "cannot insert a non-DEFAULT value into column \"%s\"", a.Name).
+				WithDetail("Column \"%s\" is a generated column.", a.Name)
+		}
 		if a.Identity == catalog.IdentityAlways && !ignored(a) && s.Override != ast.OverridingKind_OVERRIDING_SYSTEM_VALUE {
 			return b.errorf(-1, pgerrcode.GeneratedAlways, "cannot insert a non-DEFAULT value into column \"%s\"", a.Name).
 				WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", a.Name).
@@ -353,7 +360,7 @@ func (b *Binder) conflict(c *ast.OnConflictClause, rel *Relation, n *logical.Ins
 		b.needs(t, catalog.PrivUpdate)
 	}
 	var err error
-	if out.Arbiters, err = b.arbiters(c, t); err != nil {
+	if out.Arbiters, err = b.arbiters(c, n, v); err != nil {
 		return nil, err
 	}
 	if !out.Update {
@@ -382,7 +389,8 @@ func (b *Binder) conflict(c *ast.OnConflictClause, rel *Relation, n *logical.Ins
 }
 
 // arbiters finds the unique indexes that ON CONFLICT names; nil if it names none.
-func (b *Binder) arbiters(c *ast.OnConflictClause, t *catalog.Table) ([]*catalog.Index, error) {
+func (b *Binder) arbiters(c *ast.OnConflictClause, n *logical.Insert, v *ast.RangeVar) ([]*catalog.Index, error) {
+	t := n.Table
 	if c.Infer == nil {
 		return nil, nil
 	}
@@ -397,35 +405,10 @@ func (b *Binder) arbiters(c *ast.OnConflictClause, t *catalog.Table) ([]*catalog
 		}
 		return []*catalog.Index{ix}, nil
 	}
-	want := map[catalog.ColumnID]bool{}
-	for _, n := range c.Infer.IndexElems {
-		e := n.GetIndexElem()
-		if e.Expr != nil {
-			return nil, b.unsupported(c.Infer.Location, "ON CONFLICT over an expression")
-		}
-		col := t.ColumnByName(e.Name)
-		if col == nil {
-			return nil, b.errorf(c.Infer.Location, pgerrcode.UndefinedColumn, "column \"%s\" does not exist", e.Name)
-		}
-		want[col.ID] = true
+	if v.Alias != nil {
+		return b.infer(c.Infer, n, v.Alias.Aliasname)
 	}
-	var out []*catalog.Index
-	for _, ix := range t.WritableIndexes() {
-		if !ix.Unique && !ix.Primary || ix.State != 0 && !ix.State.Readable() && !ix.Unread || len(ix.Columns) != len(want) {
-			continue
-		}
-		match := true
-		for _, ic := range ix.Columns {
-			match = match && want[ic.Column]
-		}
-		if match {
-			out = append(out, ix)
-		}
-	}
-	if len(out) == 0 {
-		return nil, b.errorf(-1, pgerrcode.InvalidColumnReference, "there is no unique or exclusion constraint matching the ON CONFLICT specification")
-	}
-	return out, nil
+	return b.infer(c.Infer, n, v.Relname)
 }
 
 // targetScan reads the table that UPDATE or DELETE changes, with every stored column.
@@ -447,6 +430,10 @@ func (b *Binder) changed(rel *Relation, v *ast.RangeVar, from []*ast.Node, where
 		alias = v.Alias.Aliasname
 	}
 	scan := b.targetScan(rel.Table, alias)
+	var err error
+	if scan.Computed, err = b.computed(rel.Table); err != nil {
+		return nil, nil, nil, err
+	}
 	it := targetItem(v, rel, scan.Attrs, scan.Columns)
 	it.scan = scan
 	sc := &scope{parent: outer, items: []*nsItem{it}}
@@ -575,6 +562,9 @@ func (b *Binder) BulkInsert(t *catalog.Table, columns []string) (*logical.Insert
 	}
 	n.Row, n.Given = b.rowColumns(t, n.Attrs), positions
 	var err error
+	if n.Computed, err = b.computed(t); err != nil {
+		return nil, nil, nil, err
+	}
 	n.Checks, err = b.checks(t, n.Attrs, n.Row)
 	return n, positions, defaults, err
 }

@@ -128,6 +128,9 @@ func (b *Binder) rangeVar(v *ast.RangeVar) (logical.Node, []*nsItem, error) {
 	case rel.Table != nil:
 		b.needs(rel.Table, catalog.PrivSelect)
 		scan := b.scan(rel.Table, alias)
+		if err := b.readIndexes(scan); err != nil {
+			return nil, nil, err
+		}
 		it := b.scanItem(scan, alias, v.Relname)
 		if v.Alias == nil {
 			it.schema = rel.Schema

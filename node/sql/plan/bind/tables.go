@@ -240,7 +240,7 @@ func pathFn(p castPath, from, to types.OID, ctx castContext) (expr.Fn, expr.Vola
 		}, vol
 	case pathIO:
 		vol := expr.Immutable
-		if sessionDependent(from) || sessionDependent(to) {
+		if sessionDependent(from) || sessionDependent(to) && !readsAlike(to) {
 			vol = expr.Stable
 		}
 		return expr.Fn(builtins.IOCast(from, to)), vol
@@ -266,6 +266,11 @@ func sessionDependent(t types.OID) bool {
 		return true
 	}
 	return cat == 'D' || cat == 'T'
+}
+
+// readsAlike says that settings change how a type's values are written, but not how they are read.
+func readsAlike(t types.OID) bool {
+	return t == types.OIDFloat4 || t == types.OIDFloat8 || t == types.OIDBytea
 }
 
 // lengthCast applies a type modifier.

@@ -66,6 +66,10 @@ func (d *definition) expr(e Expr, casts bool) string {
 			return "(" + d.expr(v.Arg, true) + " IS NOT NULL)"
 		}
 		return "(" + d.expr(v.Arg, true) + " IS NULL)"
+	case *BoolTest:
+		return d.boolTest(v)
+	case *Subscript:
+		return d.subscript(v)
 	case *DistinctFrom:
 		text := "(" + d.expr(v.L, true) + " IS DISTINCT FROM " + d.expr(v.R, true) + ")"
 		if v.Neg {
@@ -99,6 +103,31 @@ func (d *definition) expr(e Expr, casts bool) string {
 	}
 	d.failed = true
 	return ""
+}
+
+func (d *definition) boolTest(v *BoolTest) string {
+	is, want := " IS ", "FALSE"
+	if v.Neg {
+		is = " IS NOT "
+	}
+	if v.Want.IsNull() {
+		want = "UNKNOWN"
+	} else if v.Want.Bool() {
+		want = "TRUE"
+	}
+	return "(" + d.expr(v.Arg, false) + is + want + ")"
+}
+
+func (d *definition) subscript(v *Subscript) string {
+	text := d.expr(v.Arg, true)
+	if _, column := v.Arg.(*Col); !column {
+		text = "(" + text + ")"
+	}
+	d.failed = d.failed || v.Slice
+	for i := 0; i < len(v.Upper) && !v.Slice; i++ {
+		text += "[" + d.expr(v.Upper[i], false) + "]"
+	}
+	return text
 }
 
 func (d *definition) list(l []Expr, separator string, casts bool) string {

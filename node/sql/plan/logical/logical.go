@@ -50,6 +50,9 @@ type Scan struct {
 	// and logical part of its version. DML and row locks ask for them.
 	KeyCols []Column
 	Lock    Lock
+	// Computed has the indexes that are not plain; those that it lacks are not read. For the target of a
+	// statement that writes, it is complete.
+	Computed Computed
 }
 
 func (n *Scan) Cols() []Column {
@@ -390,6 +393,7 @@ type Insert struct {
 	// Row names the values of the written row (one for each of Attrs), for Returning, Checks.
 	Row       []Column
 	Checks    []Check
+	Computed  Computed
 	Conflict  *Conflict
 	Returning *Returning
 }

@@ -17,7 +17,8 @@ type path struct {
 	eq      []keyCond
 	lower   *rangeCond
 	upper   *rangeCond
-	used    map[int]bool // conditions that the range stands for
+	search  []physical.SearchCond // instead of a range, in an inverted index
+	used    map[int]bool          // conditions that the range stands for
 	point   bool
 	fetch   bool // rows come from the primary index
 	reverse bool
@@ -77,11 +78,15 @@ func (b *builder) bestPathBy(s *logical.Scan, preds []expr.Expr, need logical.Se
 	out := total * selectivity(preds)
 	var best *path
 	for _, ix := range s.Table.PublicIndexes() {
-		p := b.match(s, ix, preds, own, total, list)
-		if list >= 0 && !p.used[list] {
+		part, ok := share(s, ix, preds)
+		if !ok {
 			continue
 		}
-		p.fetch = !ix.Primary && (s.Lock.Strength != kv.LockNone || len(s.KeyCols) > 0 && need.Has(s.KeyCols[0].ID) || !covers(s, ix, read))
+		p := b.match(s, ix, preds, own, total*part, list)
+		if p == nil || list >= 0 && !p.used[list] {
+			continue
+		}
+		p.fetch = !ix.Primary && (ix.Inverted() || s.Lock.Strength != kv.LockNone || len(s.KeyCols) > 0 && need.Has(s.KeyCols[0].ID) || !covers(s, ix, read))
 		p.cost = request + p.rows*scanRow
 		if p.fetch {
 			p.cost += p.rows*lookupRow + request*math.Ceil(p.rows/1000)
@@ -138,17 +143,20 @@ func lossy(t types.OID) bool {
 // maxKeys bounds how many keys several lists make together: above it, the remaining lists only filter.
 const maxKeys = 50_000
 
-// match finds the conditions that an index's key can serve.
+// match finds the conditions that an index's key can serve. It returns nil if the index can't be read without one.
 func (b *builder) match(s *logical.Scan, ix *catalog.Index, preds []expr.Expr, own logical.Set, total float64, list int) *path {
+	if ix.Inverted() {
+		return matchInverted(s, ix, preds, own, total)
+	}
 	p := &path{index: ix, used: map[int]bool{}, rows: total}
 	keyCols := s.Table.KeyColumns(ix)
 	combinations := 1
-	for _, kc := range keyCols {
-		id, typ, ok := columnOf(s, kc.Column)
+	for at := range keyCols {
+		key, ok := keyOf(s, ix, at, keyCols[at].Column)
 		if !ok {
 			break
 		}
-		if k, ok := equality(preds, id, typ, own, list); ok && (combinations == 1 || combinations*len(k.vals) <= maxKeys) {
+		if k, ok := equality(preds, key, own, list); ok && (combinations == 1 || combinations*len(k.vals) <= maxKeys) {
 			combinations *= max(1, len(k.vals))
 			p.eq = append(p.eq, k)
 			p.used[k.pred] = true
@@ -159,7 +167,7 @@ func (b *builder) match(s *logical.Scan, ix *catalog.Index, preds []expr.Expr, o
 			continue
 		}
 		for i, pr := range preds {
-			op, e, ok := comparisonOn(pr, id, typ, own)
+			op, e, ok := comparisonOn(pr, key, own)
 			if !ok {
 				continue
 			}
@@ -222,14 +230,13 @@ func columnOf(s *logical.Scan, id catalog.ColumnID) (expr.ColID, types.OID, bool
 
 // comparisonOn takes a comparison apart into the column on one side and a value on the
 // other that does not depend on the table.
-func comparisonOn(e expr.Expr, id expr.ColID, typ types.OID, own logical.Set) (expr.CmpOp, expr.Expr, bool) {
+func comparisonOn(e expr.Expr, key indexKey, own logical.Set) (expr.CmpOp, expr.Expr, bool) {
 	c, ok := e.(*expr.Compare)
 	if !ok || c.Op == expr.NE {
 		return 0, nil, false
 	}
 	try := func(l, r expr.Expr) bool {
-		col, ok := expr.Strip(l).(*expr.Col)
-		return ok && col.ID == id && sameKey(typ, l.Type()) && !expr.IsVolatile(r) && !logical.FreeExpr(r).Intersects(own)
+		return key.is(l) && !expr.IsVolatile(r) && !logical.FreeExpr(r).Intersects(own)
 	}
 	if try(c.L, c.R) {
 		return c.Op, c.R, true
@@ -247,11 +254,8 @@ func sameKey(col, as types.OID) bool {
 }
 
 // equality finds a condition that fixes a column. Of the IN (SELECT ...), only number list counts.
-func equality(preds []expr.Expr, id expr.ColID, typ types.OID, own logical.Set, list int) (keyCond, bool) {
-	isCol := func(e expr.Expr) bool {
-		c, ok := expr.Strip(e).(*expr.Col)
-		return ok && c.ID == id && sameKey(typ, e.Type())
-	}
+func equality(preds []expr.Expr, key indexKey, own logical.Set, list int) (keyCond, bool) {
+	id, isCol := key.id, key.is
 	fixed := func(l ...expr.Expr) bool {
 		for _, e := range l {
 			if expr.IsVolatile(e) || logical.FreeExpr(e).Intersects(own) {
@@ -261,7 +265,7 @@ func equality(preds []expr.Expr, id expr.ColID, typ types.OID, own logical.Set, 
 		return true
 	}
 	for i, p := range preds {
-		if op, e, ok := comparisonOn(p, id, typ, own); ok && op == expr.EQ {
+		if op, e, ok := comparisonOn(p, key, own); ok && op == expr.EQ {
 			return keyCond{vals: []expr.Expr{e}, pred: i}, true
 		}
 	}
@@ -276,7 +280,7 @@ func equality(preds []expr.Expr, id expr.ColID, typ types.OID, own logical.Set, 
 				return keyCond{array: v.R, pred: i}, true
 			}
 		case *expr.Subquery:
-			if i == list && isCol(v.Test[0]) {
+			if i == list && key.expr == nil && isCol(v.Test[0]) {
 				return keyCond{rows: v, pred: i}, true
 			}
 		case *expr.IsNull:
@@ -298,6 +302,9 @@ func equality(preds []expr.Expr, id expr.ColID, typ types.OID, own logical.Set, 
 
 // order says whether a path yields rows in an order, maybe backwards.
 func (p *path) order(s *logical.Scan, want *order) (ok, reverse bool) {
+	if p.index.Inverted() {
+		return false, false
+	}
 	fixed := map[expr.ColID]bool{}
 	cols := s.Table.FullKeyColumns(p.index)
 	if p.index.Primary {
@@ -323,8 +330,7 @@ func (p *path) order(s *logical.Scan, want *order) (ok, reverse bool) {
 			// All key columns are used up: rows are unique by now if the index is.
 			return p.index.Primary || !p.index.Unique, reverse
 		}
-		id, _, ok := columnOf(s, cols[pos].Column)
-		if !ok || id != w.id {
+		if key, ok := keyOf(s, p.index, pos, cols[pos].Column); !ok || !key.sorts(w) {
 			return false, false
 		}
 		desc := cols[pos].Dir == catalog.Descending
@@ -335,7 +341,7 @@ func (p *path) order(s *logical.Scan, want *order) (ok, reverse bool) {
 			return false, false
 		}
 		attr := s.Table.ColumnByID(cols[pos].Column)
-		if nullable(attr, s.Table) && (cols[pos].NullsFirst != rev) != w.nullsFirst {
+		if (attr == nil || nullable(attr, s.Table)) && (cols[pos].NullsFirst != rev) != w.nullsFirst {
 			return false, false
 		}
 		pos++
@@ -353,8 +359,9 @@ func (b *builder) scan(s *logical.Scan, preds []expr.Expr, p *path, need logical
 	lockIf, sure := []int(nil), true // of residual
 	n := &physical.Scan{Table: s.Table, Alias: s.Alias, Index: p.index, Reverse: p.reverse, Ordered: p.ordered, Primary: p.fetch, Lock: s.Lock}
 	locked := s.Lock.Strength != kv.LockNone
+	again := locked && p.fetch || p.index.Inverted() || !p.index.Plain() && len(s.KeyCols) > 0 && p.fetch
 	for i, pr := range preds {
-		if !p.used[i] || locked && p.fetch {
+		if !p.used[i] || again {
 			residual = append(residual, pr) // the locked row may be newer than the entry
 		}
 		// These are looked at before and after the row is locked, which nobody may notice.
@@ -425,6 +432,12 @@ func (b *builder) scan(s *logical.Scan, preds []expr.Expr, p *path, need logical
 		return nil, err
 	}
 	n.Range.Point = p.point
+	if p.index.Inverted() {
+		n.Index, n.Primary, n.Search = &s.Table.Primary, false, &physical.Search{Index: p.index}
+		if n.Search.Conds, err = b.searchConds(p.search); err != nil {
+			return nil, err
+		}
+	}
 	if n.Filter, err = b.compileAll(residual, at); err != nil {
 		return nil, err
 	}
@@ -464,7 +477,7 @@ func (b *builder) lockRows(v *logical.LockRows, need logical.Set, want *order) (
 		if preds, ok := onlyScan(v.In, s); ok {
 			p := b.bestPath(s, preds, below, want)
 			exact := len(p.used) == len(preds)
-			if !p.open() && (p.point && (p.rows == 1 || !hasSort(v.In)) || exact && !p.fetch && !hasSort(v.In)) {
+			if p.index.Plain() && !p.open() && (p.point && (p.rows == 1 || !hasSort(v.In)) || exact && !p.fetch && !hasSort(v.In)) {
 				s.Lock = v.Lock[0]
 				return b.build(v.In, need, want)
 			}

@@ -350,7 +350,7 @@ func clone(s logical.Set) logical.Set {
 	return out
 }
 
-// order is what a consumer wants of the order of rows: columns only.
+// order is what a consumer wants of the order of rows.
 type order struct {
 	keys  []orderKey
 	limit float64 // how many rows it will take; 0: all
@@ -359,6 +359,7 @@ type order struct {
 type orderKey struct {
 	id               expr.ColID
 	desc, nullsFirst bool
+	expr             expr.Expr // instead of the column, for an index on expressions
 }
 
 // build makes the physical node for n that yields at least the columns of need. ordered says

@@ -36,6 +36,7 @@ func (b *builder) insert(v *logical.Insert) (physical.Node, error) {
 	}
 	n := &physical.Insert{In: in, Base: like(in)}
 	n.Table, n.Attrs, n.Given, n.Cols = v.Table, v.Attrs, v.Given, v.Cols()
+	n.Computed = v.Computed
 	at := colsLayout(v.Row)
 	if n.Checks, err = b.checks(v.Checks, at); err != nil {
 		return nil, err
@@ -118,6 +119,7 @@ func (b *builder) update(v *logical.Update) (physical.Node, error) {
 	}
 	n := &physical.Update{In: in, Base: like(in), Old: old, Key: key}
 	n.Table, n.Attrs, n.Cols = v.Target.Table, v.Attrs, v.Cols()
+	n.Computed = v.Target.Computed
 	at := layoutOf(in)
 	if n.Set, err = b.setList(&v.Set, at, len(in.Info().Cols)); err != nil {
 		return nil, err
@@ -153,6 +155,7 @@ func (b *builder) delete(v *logical.Delete) (physical.Node, error) {
 	}
 	n := &physical.Delete{In: in, Base: like(in), Old: old, Key: key}
 	n.Table, n.Attrs, n.Cols = v.Target.Table, v.Target.Attrs, v.Cols()
+	n.Computed = v.Target.Computed
 	if v.Returning != nil {
 		n.Returning, err = b.compileAll(v.Returning.Exprs, layoutOf(in))
 	}
@@ -165,6 +168,7 @@ func BuildBulkInsert(v *logical.Insert, defaults []expr.Expr) (*physical.Insert,
 	b := &builder{}
 	n := &physical.Insert{}
 	n.Table, n.Attrs, n.Given = v.Table, v.Attrs, v.Given
+	n.Computed = v.Computed
 	var err error
 	if n.Checks, err = b.checks(v.Checks, colsLayout(v.Row)); err != nil {
 		return nil, nil, err

@@ -217,7 +217,12 @@ func (b *builder) project(v *logical.Project, need logical.Set, want *order) (ph
 			found := false
 			for i, c := range v.Columns {
 				if col, ok := v.Exprs[i].(*expr.Col); ok && c.ID == k.id {
-					inner.keys = append(inner.keys, orderKey{col.ID, k.desc, k.nullsFirst})
+					inner.keys = append(inner.keys, orderKey{id: col.ID, desc: k.desc, nullsFirst: k.nullsFirst})
+					found = true
+					break
+				}
+				if c.ID == k.id && readsExprIndex(v.In) {
+					inner.keys = append(inner.keys, orderKey{expr: v.Exprs[i], desc: k.desc, nullsFirst: k.nullsFirst})
 					found = true
 					break
 				}

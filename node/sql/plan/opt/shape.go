@@ -89,7 +89,7 @@ func columnOrder(keys []logical.SortKey) *order {
 		if !ok {
 			return nil
 		}
-		o.keys = append(o.keys, orderKey{c.ID, k.Desc, k.NullsFirst})
+		o.keys = append(o.keys, orderKey{id: c.ID, desc: k.Desc, nullsFirst: k.NullsFirst})
 	}
 	return o
 }

@@ -66,6 +66,8 @@ type Scan struct {
 	Alias string
 	Index *catalog.Index
 	Range KeyRange
+	// Search says which rows are worth reading. Index is the primary one then, and Filter has all conditions.
+	Search *Search
 	// Conds are the conditions that Range stands for, as EXPLAIN shows them.
 	Conds   []expr.Expr
 	Reverse bool
@@ -378,6 +380,8 @@ type Write struct {
 	Given []int
 	// Checks are over the new row's slots.
 	Checks []logical.Check
+	// Computed are the expressions of the table's indexes and generated columns.
+	Computed logical.Computed
 	// Returning is over the new row's slots, then the input's; nil for none.
 	Returning []expr.Expr
 }

@@ -71,7 +71,7 @@ func (s *Schema) define(ctx context.Context, sql string) error {
 	if err != nil {
 		return err
 	}
-	x := &ddl.Executor{Session: s.session, Exprs: definitions{schema: s}, Rows: rowio.RowCodec{}, Env: s.Env}
+	x := &ddl.Executor{Session: s.session, Exprs: definitions{schema: s}, Rows: rowio.RowCodec{}, Env: s.Env, RowExprs: definitions{schema: s}}
 	for _, st := range statements {
 		if _, err := x.Execute(ctx, st.Node); err != nil {
 			return err

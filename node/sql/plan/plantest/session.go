@@ -58,3 +58,16 @@ func (d definitions) text(ctx context.Context, e *ast.Node, table *catalog.Table
 	}
 	return text, nil
 }
+
+func (d definitions) Define(ctx context.Context, e *ast.Node, table *catalog.Table, use catalog.ExprUse, column *catalog.Column) (catalog.RowExpr, error) {
+	return bind.DefineRowExpr(ctx, bind.Options{Catalog: d.schema, Env: d.schema.Env}, parser.Synthetic(e), e, table, use, column)
+}
+
+func (definitions) Evaluator(context.Context, *catalog.Table) (ddl.RowEvaluator, error) {
+	return noRows{}, nil
+}
+
+// noRows is the evaluator of an empty table.
+type noRows struct{ ddl.RowEvaluator }
+
+func (noRows) Close() {}

@@ -1,0 +1,63 @@
+-- Stored generated columns.
+CREATE TABLE g (id int PRIMARY KEY, twice bigint GENERATED ALWAYS AS (a * 2) STORED CHECK (twice < 100), a int DEFAULT 4, s text, up varchar(3) GENERATED ALWAYS AS (upper(s)) STORED UNIQUE);
+INSERT INTO g (id, a, s) VALUES (1, 1, 'x'), (2, NULL, NULL) RETURNING *;
+INSERT INTO g VALUES (3, DEFAULT, DEFAULT, 'y', DEFAULT) RETURNING *;
+INSERT INTO g VALUES (4, 1);
+INSERT INTO g OVERRIDING SYSTEM VALUE VALUES (4, 1);
+INSERT INTO g SELECT 4, 1;
+INSERT INTO g (id, a) SELECT 4, 7 RETURNING twice;
+INSERT INTO g (id, a) VALUES (5, 50);
+INSERT INTO g (id, s) VALUES (5, 'X');
+INSERT INTO g (id, s) VALUES (5, 'long');
+UPDATE g SET a = a + 1 RETURNING *;
+UPDATE g SET twice = 1;
+UPDATE g SET twice = DEFAULT, s = 'q' WHERE up = 'X' RETURNING *;
+INSERT INTO g (id, a, s) VALUES (6, 10, 'Q') ON CONFLICT (up) DO UPDATE SET a = excluded.twice RETURNING *;
+INSERT INTO g (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET twice = excluded.twice;
+SELECT * FROM g ORDER BY id;
+COPY g (id, twice) TO STDOUT;
+SELECT column_name, column_default, is_generated, generation_expression FROM information_schema.columns WHERE table_name = 'g' ORDER BY ordinal_position;
+SELECT attname, attgenerated, atthasdef, pg_get_expr(adbin, adrelid) FROM pg_attribute LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum WHERE attrelid = 'g'::regclass AND attnum > 0 ORDER BY attnum;
+
+-- Changes of the table.
+ALTER TABLE g ADD total int GENERATED ALWAYS AS (id + a) STORED NOT NULL;
+ALTER TABLE g ADD k int DEFAULT 5, ADD total int GENERATED ALWAYS AS (id + k) STORED NOT NULL UNIQUE;
+SELECT id, total FROM g WHERE total = 8;
+ALTER TABLE g RENAME k TO "K";
+UPDATE g SET "K" = 100 WHERE id = 1 RETURNING total;
+ALTER TABLE g ALTER a TYPE bigint;
+ALTER TABLE g ALTER total TYPE numeric(6, 1);
+UPDATE g SET "K" = 200 WHERE id = 1 RETURNING total;
+ALTER TABLE g ALTER total TYPE bool;
+ALTER TABLE g ALTER total SET DEFAULT 1;
+ALTER TABLE g ALTER total DROP DEFAULT;
+CREATE TABLE l1 (x int, LIKE g INCLUDING GENERATED); CREATE TABLE l2 (LIKE g);
+INSERT INTO l1 (id, a, "K") VALUES (1, 2, 3) RETURNING *;
+INSERT INTO l2 (id, a, total) VALUES (1, 2, 3) RETURNING *;
+ALTER TABLE l1 DROP a;
+ALTER TABLE g ALTER a DROP EXPRESSION;
+ALTER TABLE g ALTER a DROP EXPRESSION IF EXISTS;
+ALTER TABLE g ALTER total DROP EXPRESSION;
+UPDATE g SET "K" = 0, total = total + 1 WHERE id = 1 RETURNING total;
+ALTER TABLE g DROP "K";
+ALTER TABLE g DROP s;
+ALTER TABLE g DROP s CASCADE;
+SELECT * FROM g ORDER BY id;
+CREATE TABLE pk (a int, b int GENERATED ALWAYS AS (a + 1) STORED PRIMARY KEY); INSERT INTO pk SELECT generate_series(1, 300);
+UPDATE pk SET a = -a WHERE b = 2 RETURNING *;
+INSERT INTO pk VALUES (NULL);
+ALTER TABLE pk ADD c text GENERATED ALWAYS AS (a::text) STORED;
+SELECT count(DISTINCT c) FROM pk;
+
+-- Mistakes.
+CREATE TABLE x (a int, b int GENERATED ALWAYS AS (c) STORED, c int GENERATED ALWAYS AS (a) STORED);
+CREATE TABLE x (a int, b int GENERATED ALWAYS AS (b + 1) STORED);
+CREATE TABLE x (a int, b float GENERATED ALWAYS AS (random()) STORED);
+CREATE TABLE x (a timestamptz, b text GENERATED ALWAYS AS (concat(a)) STORED);
+CREATE TABLE x (a int, b int GENERATED ALWAYS AS ((SELECT 1)) STORED);
+CREATE TABLE x (a int, b int GENERATED ALWAYS AS (sum(a)) STORED);
+CREATE TABLE x (a int, b bool GENERATED ALWAYS AS (a) STORED);
+CREATE TABLE x (a int, b bool GENERATED ALWAYS AS (x IS NULL) STORED);
+CREATE TABLE x (a int, b int DEFAULT 1 GENERATED ALWAYS AS (a) STORED);
+CREATE TABLE x (a int, b int GENERATED ALWAYS AS IDENTITY GENERATED ALWAYS AS (a) STORED);
+CREATE TABLE x (a int, b int GENERATED ALWAYS AS (a) STORED GENERATED ALWAYS AS (a) STORED);
