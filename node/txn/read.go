@@ -33,6 +33,10 @@ type ReadOptions struct {
 	// OwnWrites makes the read see what the current statement has written so far, too, as unique constraints
 	// need it. An answer has a Seq if, and only if, the statement wrote it.
 	OwnWrites bool
+	// Guard is for GetMany with a lock, where the caller relies on nothing but what the lock keeps. At every
+	// isolation level it reads the newest versions, and is never refreshed. The commit comes after those versions.
+	// Keys with buffered writes are not locked again.
+	Guard bool
 }
 
 // seeOwnWrites makes reads see all writes so far until the caller calls back, if the options ask for that.
@@ -150,8 +154,9 @@ func (t *Txn) getBatch(ctx context.Context, ks []keys.Key, opts ReadOptions) ([]
 	ba := &kv.BatchRequest{Requests: make([]kv.Request, 0, len(ks))}
 	gets := make([]kv.GetRequest, len(ks))
 	ba.LockFilter = opts.LockFilter
+	locksOwn := opts.Lock != kv.LockNone && !opts.Guard
 	for i, key := range ks {
-		if own[i] = t.ownGet(key); own[i] != nil && opts.Lock == kv.LockNone {
+		if own[i] = t.ownGet(key); own[i] != nil && !locksOwn {
 			continue
 		}
 		if own[i] != nil { // leaseholders know nothing of buffered writes
@@ -167,8 +172,11 @@ func (t *Txn) getBatch(ctx context.Context, ks []keys.Key, opts ReadOptions) ([]
 	if len(ba.Requests) > 0 {
 		ba.WaitPolicy, ba.LockTimeout = opts.Wait, opts.LockTimeout
 		send := t.sendRead
-		if opts.Newest {
+		switch {
+		case opts.Newest:
 			send = t.sendNewest
+		case opts.Guard:
+			send = t.sendGuard
 		}
 		br, err := send(ctx, ba)
 		if err != nil {
@@ -178,13 +186,17 @@ func (t *Txn) getBatch(ctx context.Context, ks []keys.Key, opts ReadOptions) ([]
 	}
 	for i, key := range ks {
 		skipped := false
-		if own[i] == nil || opts.Lock != kv.LockNone {
+		if own[i] == nil || locksOwn {
 			resp, ok := answers[0].(*kv.GetResponse)
 			if !ok {
 				return nil, wrongAnswer(&gets[i], answers[0])
 			}
 			answers = answers[1:]
-			t.didRead(keys.Span{Key: key}, opts.Lock != kv.LockNone || opts.Newest)
+			if opts.Guard {
+				t.forwardWrite(resp.Version)
+			} else {
+				t.didRead(keys.Span{Key: key}, opts.Lock != kv.LockNone || opts.Newest)
+			}
 			out[i], skipped = *resp, resp.Skipped
 			out[i].Seq = t.ofStatement(resp.Seq)
 		}

@@ -126,6 +126,9 @@ func (t *Txn) ReadFrom(ctx context.Context, ts hlc.Timestamp) error {
 	return t.moveTo(ctx, ts.Max(t.txn.ReadTimestamp))
 }
 
+// ReadNow moves the read timestamp to the present.
+func (t *Txn) ReadNow(ctx context.Context) error { return t.ReadFrom(ctx, t.db.clock.Now()) }
+
 // Settled reports whether nothing that a read meets can be uncertain.
 func (t *Txn) Settled() bool { return t.txn.UncertaintyLimit.LessEq(t.txn.ReadTimestamp) }
 
@@ -191,6 +194,11 @@ func (t *Txn) sendLocking(ctx context.Context, ba *kv.BatchRequest, uncertain hl
 			return nil, t.fail(ctx, err)
 		}
 	}
+}
+
+// sendGuard sends locking reads with ReadOptions.Guard.
+func (t *Txn) sendGuard(ctx context.Context, ba *kv.BatchRequest) (*kv.BatchResponse, error) {
+	return t.sendLocking(ctx, ba, hlc.Timestamp{})
 }
 
 // sendNewest sends reads that see the present (ReadOptions.Newest).

@@ -51,7 +51,7 @@ func TestPgbench(t *testing.T) {
 	}
 	require.NotZero(t, done)
 	require.Equal(t, c.Int(t, 0, "SELECT sum(abalance)::bigint FROM pgbench_accounts"), c.Int(t, 1, "SELECT sum(delta)::bigint FROM pgbench_history"))
-	// Primary keys as pgbench makes them, and what its -i sends beside: foreign keys are not there yet.
+	// Primary keys as pgbench makes them, and what its -i sends beside.
 	t.Run("vacuum and analyze", func(t *testing.T) {
 		out, errOut, code := c.PSQL(t, 0, "VACUUM ANALYZE pgbench_accounts; ANALYZE; TRUNCATE pgbench_history; SELECT count(*) FROM pgbench_history;", "-At", "-v", "ON_ERROR_STOP=1")
 		require.Equal(t, 0, code, errOut)

@@ -17,7 +17,7 @@ import (
 const dumped = `
 CREATE SCHEMA shop;
 CREATE TABLE shop.customer (id serial PRIMARY KEY, name varchar(40) NOT NULL, email text UNIQUE, balance numeric(12,2) DEFAULT 0 CHECK (balance >= -100), meta jsonb, tags text[], raw bytea);
-CREATE TABLE shop."Order" (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, customer int NOT NULL, note text DEFAULT 'x''y');
+CREATE TABLE shop."Order" (id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, customer int NOT NULL REFERENCES shop.customer ON DELETE CASCADE, note text DEFAULT 'x''y');
 CREATE INDEX ON shop."Order" (customer, note DESC);
 CREATE TABLE plain (a int, b text, c bool DEFAULT true, d interval);
 INSERT INTO shop.customer (name, email, balance, meta, tags, raw) SELECT 'n' || g, 'e' || g, g * 1.25, jsonb_build_object('k', g), ARRAY['a', 'b"c', NULL], '\x00ff' FROM generate_series(1, 300) g;
@@ -27,6 +27,7 @@ ALTER TABLE plain ADD twice int GENERATED ALWAYS AS (a * 2) STORED, ADD UNIQUE N
 CREATE UNIQUE INDEX ON shop.customer (lower(name), (balance + 1) DESC) WHERE email IS NOT NULL;
 CREATE INDEX ON shop.customer USING gin (meta jsonb_path_ops, tags);
 CREATE INDEX ON plain USING hash (b);
+ALTER TABLE plain ADD FOREIGN KEY (b) REFERENCES shop.customer (email) MATCH FULL ON DELETE SET NULL (b) INITIALLY DEFERRED NOT VALID;
 COMMENT ON TABLE plain IS 'what''s plain';
 CREATE ROLE lender; CREATE ROLE borrower;
 GRANT SELECT ON plain TO lender WITH GRANT OPTION;
@@ -35,6 +36,7 @@ SET ROLE lender; GRANT SELECT ON plain TO borrower;`
 const content = `SELECT (SELECT md5(string_agg(c::text, '' ORDER BY id)) FROM shop.customer c) || (SELECT md5(string_agg(o::text, '' ORDER BY id)) FROM shop."Order" o)
 	|| (SELECT md5(string_agg(p::text, '' ORDER BY a)) FROM plain p) || nextval('shop.customer_id_seq')
 	|| (SELECT string_agg(indexdef, '' ORDER BY indexname) FROM pg_indexes WHERE schemaname IN ('shop', 'public'))
+	|| (SELECT string_agg(pg_get_constraintdef(oid), '; ' ORDER BY conname) FROM pg_constraint WHERE contype = 'f')
 	|| (SELECT relacl::text FROM pg_class WHERE relname = 'plain')`
 
 // TestDumps dumps a database of each server in every format and restores it in both.

@@ -147,6 +147,7 @@ func (t *Table) fields(c *wire.Codec) {
 	wire.Int(c, 8, &t.NextStorage)
 	wire.Repeated(c, 9, &t.Options, wire.NoLimit, wire.String)
 	wire.Packed(c, 10, &t.Garbage)
+	wire.List(c, 20, &t.ReferencedBy, wire.NoLimit, (*Referrer).fields)
 }
 
 func (col *Column) fields(c *wire.Codec) {
@@ -235,6 +236,8 @@ func (con *Constraint) fields(c *wire.Codec) {
 	wire.Int(c, 14, &con.OnUpdate)
 	wire.Int(c, 15, &con.OnDelete)
 	wire.Int(c, 16, &con.MatchType)
+	columnIDsField(c, 20, &con.DeleteColumns)
+	wire.Bool(c, 21, &con.Disabled)
 }
 
 func (s *Sequence) fields(c *wire.Codec) {

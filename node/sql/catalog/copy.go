@@ -54,12 +54,14 @@ func (t *Table) Clone() *Table {
 		NextColumn: t.NextColumn, NextStorage: t.NextStorage,
 		Options: slices.Clone(t.Options), Garbage: slices.Clone(t.Garbage),
 	}
+	c.ReferencedBy = copyReferrers(t.ReferencedBy)
 	for i := range t.Indexes {
 		c.Indexes = append(c.Indexes, t.Indexes[i].copy())
 	}
 	for _, con := range t.Constraints {
 		con.Columns = slices.Clone(con.Columns)
 		con.RefColumns = slices.Clone(con.RefColumns)
+		con.DeleteColumns = slices.Clone(con.DeleteColumns)
 		c.Constraints = append(c.Constraints, con)
 	}
 	return c

@@ -226,6 +226,8 @@ type Table struct {
 	// Garbage lists index storages that nothing refers to any more (TRUNCATE, DROP INDEX,
 	// ADD PRIMARY KEY), to be cleared.
 	Garbage []uint32
+	// ReferencedBy lists the foreign keys that refer to the table, oldest first.
+	ReferencedBy []Referrer
 
 	memo sync.Map
 }
@@ -355,10 +357,14 @@ type Constraint struct {
 	Validated,
 	Deferrable,
 	Deferred bool
-	// Foreign keys. Enforcement is reserved.
+	// Foreign keys.
 	RefTable                      ID
 	RefColumns                    []ColumnID
 	OnUpdate, OnDelete, MatchType byte // pg_constraint.confupdtype, confdeltype, confmatchtype
+	// DeleteColumns are those that ON DELETE SET NULL or SET DEFAULT sets; empty: all of Columns.
+	DeleteColumns []ColumnID
+	// Disabled is set by DISABLE TRIGGER ALL: the rows of this table are not checked.
+	Disabled bool
 }
 
 // Sequences returns the sequences that the column owns, or once did.

@@ -27,7 +27,7 @@ func NeedsVersion(d Descriptor) string {
 
 func (t *Table) needsVersion() string {
 	switch {
-	case slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Kind == ForeignKeyConstraint }):
+	case len(t.ReferencedBy) > 0, slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Kind == ForeignKeyConstraint }):
 		return "a foreign key"
 	case slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Deferrable }):
 		return "a deferrable constraint"

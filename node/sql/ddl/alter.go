@@ -22,6 +22,8 @@ type alteration struct {
 	missing map[catalog.ColumnID]types.Datum                              // added columns' constant values
 	convert map[catalog.ColumnID]func([]types.Datum) (types.Datum, error) // changed types
 	primary bool                                                          // the primary index is rebuilt
+
+	validate []catalog.ID // foreign keys to be verified
 }
 
 // newAlteration begins to change a table that is locked.
@@ -56,12 +58,16 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	case s.Objtype == ast.ObjectType_OBJECT_SEQUENCE:
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", name)
 	}
+	if err := x.noPendingChecks(ctx, rel.Table, "ALTER TABLE"); err != nil {
+		return err
+	}
 	if done, err := x.alterOnline(ctx, rel.Table, s); done || err != nil {
 		return err
 	}
 	exclusive := x.Session.InBlock()
 	for _, c := range s.Cmds {
-		exclusive = exclusive || touchesRows(c.GetAlterTableCmd())
+		cmd := c.GetAlterTableCmd()
+		exclusive = exclusive || touchesRows(cmd) && !validatesForeignKey(rel.Table, cmd) || switchesForeignKeys(rel.Table, cmd)
 	}
 	t, err := x.tableToAlter(ctx, rel.Table, exclusive)
 	if err != nil {
@@ -197,6 +203,9 @@ func (a *alteration) column(name string) (*catalog.Column, error) {
 
 func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error {
 	x, t := a.x, a.t
+	if err := a.switchForeignKeys(cmd); err != nil {
+		return err
+	}
 	switch cmd.Subtype {
 	case ast.AlterTableType_AT_AddColumn:
 		return a.addColumn(ctx, cmd)
@@ -211,15 +220,9 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 	case ast.AlterTableType_AT_DropConstraint:
 		return a.dropConstraint(ctx, cmd)
 	case ast.AlterTableType_AT_ValidateConstraint:
-		c := t.ConstraintByName(cmd.Name)
-		if c == nil {
-			return noConstraint(cmd.Name, t.Name)
-		}
-		if !c.Validated {
-			c.Validated = true
-			a.checks = append(a.checks, c.Name)
-		}
-		return nil
+		return a.validateConstraint(ctx, cmd.Name)
+	case ast.AlterTableType_AT_AlterConstraint:
+		return a.alterConstraint(cmd.Def.GetConstraint())
 	case ast.AlterTableType_AT_ColumnDefault:
 		c, err := a.column(cmd.Name)
 		if err != nil {
@@ -383,7 +386,8 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 		}
 	}
 	for _, k := range n.foreign {
-		return noForeignKeys(x, k)
+		noRows := !a.perRow[id] && !c.HasMissing && c.Generated == ""
+		a.foreign = append(a.foreign, newForeignKey{def: k, columns: []string{c.Name}, noRows: noRows})
 	}
 	a.newCols = nil
 	return nil
@@ -396,7 +400,8 @@ func (a *alteration) addConstraint(ctx context.Context, c *ast.Constraint) error
 	case ast.ConstrType_CONSTR_CHECK:
 		return a.addCheck(ctx, c)
 	case ast.ConstrType_CONSTR_FOREIGN:
-		return noForeignKeys(a.x, c)
+		a.foreign = append(a.foreign, newForeignKey{def: c, columns: list(c.FkAttrs)})
+		return nil
 	}
 	return a.x.at(pgerror.New(pgerrcode.FeatureNotSupported, "this kind of constraint is not supported yet"), c.Location)
 }
@@ -444,6 +449,9 @@ func (a *alteration) newPrimary() {
 // finish does what the commands asked of the rows and stores the table.
 func (a *alteration) finish(ctx context.Context) error {
 	cat := a.x.Session.Catalog()
+	if err := a.addForeignKeys(ctx); err != nil {
+		return err
+	}
 	if err := a.recheck(ctx); err != nil {
 		return err
 	}
@@ -464,6 +472,9 @@ func (a *alteration) finish(ctx context.Context) error {
 		cat.NeedsCleanup()
 	}
 	if err := cat.Write(ctx, t); err != nil {
+		return err
+	}
+	if err := a.validateForeignKeys(ctx); err != nil {
 		return err
 	}
 	return a.enterNames(ctx)

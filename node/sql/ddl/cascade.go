@@ -300,6 +300,9 @@ func (p *dropping) announce(ctx context.Context) error {
 
 // remove drops what was found. The parts go first: a table may be rewritten, which needs its types and functions.
 func (p *dropping) remove(ctx context.Context) error {
+	if err := p.forgetForeignKeys(ctx); err != nil {
+		return err
+	}
 	parts := map[catalog.ID][]catalog.Object{}
 	var changed []catalog.ID
 	for _, d := range p.order {

@@ -53,8 +53,11 @@ func (x *Executor) columnDef(table string, def *ast.ColumnDef) (*newColumn, erro
 		}
 	}
 	nullable := false
-	for _, c := range def.Constraints {
-		k := c.GetConstraint()
+	constraints, err := x.columnConstraints(def)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range constraints {
 		switch k.GetContype() {
 		case ast.ConstrType_CONSTR_NULL:
 			if n.col.NotNull {
@@ -88,9 +91,6 @@ func (x *Executor) columnDef(table string, def *ast.ColumnDef) (*newColumn, erro
 				return nil, x.at(pgerror.New(pgerrcode.SyntaxError, "multiple generation clauses specified for column %q of table %q", n.col.Name, table), k.Location)
 			}
 			n.generated = k
-		case ast.ConstrType_CONSTR_ATTR_NOT_DEFERRABLE, ast.ConstrType_CONSTR_ATTR_IMMEDIATE:
-		case ast.ConstrType_CONSTR_ATTR_DEFERRABLE, ast.ConstrType_CONSTR_ATTR_DEFERRED:
-			return nil, x.at(pgerror.New(pgerrcode.FeatureNotSupported, "deferrable constraints are not supported yet"), k.Location)
 		default:
 			return nil, x.at(pgerror.New(pgerrcode.FeatureNotSupported, "this kind of column constraint is not supported yet"), k.Location)
 		}

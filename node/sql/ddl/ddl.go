@@ -17,6 +17,7 @@ type Executor struct {
 	Session Session
 	Exprs   ExprBinder
 	Rows    RowCodec
+	Checks  RowChecks  // may be nil for DROP
 	Env     *types.Env // of the session, to read values of options
 	Clients Clients    // nil: nobody is connected
 	// NoticeDetail sends a notice with a detail. If it is nil, the detail is left out.

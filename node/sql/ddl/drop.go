@@ -216,6 +216,7 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 	if err := x.awaitRelations(ctx, s.Relations, func(n *ast.Node) (string, string, error) { return x.rangeVar(n.GetRangeVar()) }); err != nil {
 		return err
 	}
+	var tables []*catalog.Table
 	for _, n := range s.Relations {
 		r := n.GetRangeVar()
 		schema, name, err := x.rangeVar(r)
@@ -232,6 +233,15 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 		if t, err = lockRelation(ctx, cat, t); err != nil {
 			return err
 		}
+		if !slices.ContainsFunc(tables, func(o *catalog.Table) bool { return o.ID == t.ID }) {
+			tables = append(tables, t)
+		}
+	}
+	tables, err := x.withReferencing(ctx, tables, s.Behavior == ast.DropBehavior_DROP_CASCADE)
+	if err != nil {
+		return err
+	}
+	for _, t := range tables {
 		var seqs []*catalog.Sequence
 		if s.RestartSeqs {
 			if seqs, err = x.ownedSequences(ctx, t, 0); err != nil {

@@ -18,6 +18,7 @@ type tableBuilder struct {
 	t       *catalog.Table
 	added   []string // names of new indexes, to be entered in the namespace
 	newCols []*newColumn
+	foreign []newForeignKey // to be added after all else
 }
 
 func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
@@ -279,7 +280,7 @@ func (b *tableBuilder) constraints(ctx context.Context, tableLevel []*ast.Constr
 			}
 		}
 		for _, k := range n.foreign {
-			return noForeignKeys(b.x, k)
+			b.foreign = append(b.foreign, newForeignKey{def: k, columns: []string{n.col.Name}})
 		}
 	}
 	for _, c := range tableLevel {
@@ -290,7 +291,7 @@ func (b *tableBuilder) constraints(ctx context.Context, tableLevel []*ast.Constr
 				return err
 			}
 		case ast.ConstrType_CONSTR_FOREIGN:
-			return noForeignKeys(b.x, c)
+			b.foreign = append(b.foreign, newForeignKey{def: c, columns: list(c.FkAttrs)})
 		case ast.ConstrType_CONSTR_EXCLUSION:
 			return b.x.at(pgerror.New(pgerrcode.FeatureNotSupported, "exclusion constraints are not supported yet"), c.Location)
 		default:
@@ -298,11 +299,6 @@ func (b *tableBuilder) constraints(ctx context.Context, tableLevel []*ast.Constr
 		}
 	}
 	return nil
-}
-
-func noForeignKeys(x *Executor, c *ast.Constraint) error {
-	return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "foreign keys are not supported yet").
-		WithHint("Leave the REFERENCES clause out; the column works without it."), c.Location)
 }
 
 func (x *Executor) bindDefault(ctx context.Context, c *catalog.Column, e *ast.Node) error {
@@ -531,7 +527,10 @@ func (b *tableBuilder) create(ctx context.Context) error {
 	if !ok {
 		return duplicate(pgerrcode.DuplicateTable, "relation", t.Name)
 	}
-	return b.enterNames(ctx)
+	if err := b.enterNames(ctx); err != nil {
+		return err
+	}
+	return b.createForeignKeys(ctx)
 }
 
 // enterNames puts the new indexes' names into the namespace.

@@ -141,7 +141,8 @@ func (o *insertOp) flush(rt *runtime) error {
 	if o.n.Conflict != nil {
 		return o.flushConflict(rt)
 	}
-	blind := rt.ec.CommitsNext && o.n.Returning == nil
+	// A duplicate key must show before a missing parent does.
+	blind := rt.ec.CommitsNext && o.n.Returning == nil && !o.n.Table.ChecksLater()
 	if err := o.t.insertRows(rt, o.rows, blind); err != nil {
 		return err
 	}

@@ -65,6 +65,8 @@ type Context struct {
 	Overwritten func(context.Context, keys.Key) (bool, error)
 	// NewRowID makes keys for tables without a primary key.
 	NewRowID func() int64
+	// NewChecks is called when the statement first changes a table that needs Checks.
+	NewChecks func() Checks
 	// CommitsNext says that the transaction commits right after this statement, and that the
 	// caller passes the commit's error through DuplicateKey: then INSERT need not read keys
 	// to see that they are absent (S26's conditions find out when the write lands).
@@ -154,6 +156,7 @@ type runtime struct {
 	ctes   []*cteState
 	// written: the WITH queries that write have run.
 	written bool
+	checks  Checks // nil until a table needs them
 	// virtual holds the virtual tables that were read, nil after the first time.
 	virtual map[*physical.Virtual]*keptRows
 	cached  map[expr.Expr]any
@@ -349,6 +352,7 @@ func (r *Rows) Close() {
 		s.free()
 	}
 	r.done = true
+	r.rt.closeChecks()
 	r.rt.x.Eval.Release(0)
 	r.rt.release(r.rt.ownMem)
 }

@@ -69,8 +69,15 @@ func (i *Inserter) Insert(ctx context.Context, rows [][]types.Datum) error {
 	return nil
 }
 
+// Finish must follow the last row.
+func (i *Inserter) Finish(ctx context.Context) error {
+	i.rt.enter(ctx)
+	return i.rt.finishChecks()
+}
+
 // Close gives the memory back.
 func (i *Inserter) Close() {
+	i.rt.closeChecks()
 	i.rt.x.Eval.Release(0)
 	i.rt.release(i.rt.ownMem)
 }

@@ -40,6 +40,9 @@ func (rt *runtime) first(root operator, want int) (*Batch, error) {
 		}
 	}
 	rt.written = true
+	if err := rt.finishChecks(); err != nil {
+		return nil, err
+	}
 	if writes {
 		return b, nil
 	}

@@ -27,6 +27,7 @@ type tableWriter struct {
 	// touched says which keys the rows of one batch wrote: they were all read before that. true: there is a row
 	// now; false: there is none. Reads for later batches show it (txn.ReadOptions.OwnWrites). nil: nobody asks.
 	touched map[string]bool
+	checked bool // see report
 }
 
 func newWriter(w *physical.Write) (*tableWriter, error) {
@@ -35,6 +36,7 @@ func newWriter(w *physical.Write) (*tableWriter, error) {
 		return nil, err
 	}
 	t := &tableWriter{w: w, codec: c, same: len(w.Attrs) == len(w.Table.Columns)}
+	t.checked = w.Table.ChecksLater() || len(w.Table.ReferencedBy) > 0
 	for i, a := range w.Attrs {
 		for j := range w.Table.Columns {
 			if w.Table.Columns[j].ID == a.ID {
@@ -311,6 +313,14 @@ func (t *tableWriter) insertRows(rt *runtime, rows []pending, blind bool) error 
 }
 
 func (t *tableWriter) insertRow(rt *runtime, p *pending, blind bool) error {
+	if err := t.report(rt, nil, p.row); err != nil {
+		return err
+	}
+	return t.putEntries(rt, p, blind)
+}
+
+// putEntries writes entries that a row did not have.
+func (t *tableWriter) putEntries(rt *runtime, p *pending, blind bool) error {
 	for j := range p.entries {
 		if e := &p.entries[j]; e.unique && t.taken(e) {
 			return t.duplicate(rt, e.ic, e.row, nil)
@@ -329,6 +339,9 @@ func (t *tableWriter) insertRow(rt *runtime, p *pending, blind bool) error {
 // the new row whose unique keys were read, if they changed.
 func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp, old, row []types.Datum) error {
 	if err := rt.stillCurrent(oldKey, "updated"); err != nil {
+		return err
+	}
+	if err := t.report(rt, old, row); err != nil {
 		return err
 	}
 	var fresh []pending
@@ -406,7 +419,7 @@ func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp
 			return err
 		}
 	}
-	return t.insertRow(rt, &fresh[0], false)
+	return t.putEntries(rt, &fresh[0], false)
 }
 
 // rewrite writes an entry whose key stays, if its value changes. The primary row's condition
@@ -441,6 +454,9 @@ func (t *tableWriter) rewrite(rt *runtime, ic *rowio.IndexCodec, key, primary ke
 // deleteRow removes a row and its entries in all indexes.
 func (t *tableWriter) deleteRow(rt *runtime, key keys.Key, seen hlc.Timestamp, old []types.Datum) error {
 	if err := rt.stillCurrent(key, "deleted"); err != nil {
+		return err
+	}
+	if err := t.report(rt, old, nil); err != nil {
 		return err
 	}
 	for _, ic := range t.codec.Indexes {

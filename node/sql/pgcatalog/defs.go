@@ -114,6 +114,9 @@ func (s *snapshot) constraintDef(t *catalog.Table, c *catalog.Constraint, pretty
 		if r, ok := s.byID[c.RefTable].(*catalog.Table); ok {
 			b.WriteString("(" + columnList(r, c.RefColumns) + ")")
 		}
+		if c.MatchType == catalog.MatchFull {
+			b.WriteString(" MATCH FULL")
+		}
 		for _, a := range []struct {
 			word string
 			act  byte
@@ -122,6 +125,15 @@ func (s *snapshot) constraintDef(t *catalog.Table, c *catalog.Constraint, pretty
 				b.WriteString(a.word + act)
 			}
 		}
+		if len(c.DeleteColumns) > 0 {
+			b.WriteString(" (" + columnList(t, c.DeleteColumns) + ")")
+		}
+	}
+	if c.Deferrable {
+		b.WriteString(" DEFERRABLE")
+	}
+	if c.Deferred {
+		b.WriteString(" INITIALLY DEFERRED")
 	}
 	if !c.Validated {
 		b.WriteString(" NOT VALID")

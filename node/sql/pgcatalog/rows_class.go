@@ -115,8 +115,12 @@ func (s *scan) tableRow(snap *snapshot, t *catalog.Table) error {
 	}
 	return s.class(t.ID, t.Name, t.Schema, t.Owner, 'r', heapAM, int(t.NextColumn)-1,
 		"relpersistence", byte(t.Persistence), "relpages", pages, "reltuples", tuples, "reloptions", opts,
-		"relhasindex", len(indexes(t)) > 0, "relchecks", checks, "relacl", s.acls(snap, t.ACL))
+		"relhasindex", len(indexes(t)) > 0, "relchecks", checks, "relhastriggers", hasTriggers(t), "relacl", s.acls(snap, t.ACL))
 }
+
+// hasTriggers is relhastriggers. PostgreSQL enforces foreign keys by triggers, and psql and pg_dump look for
+// such keys only where this is true.
+func hasTriggers(t *catalog.Table) bool { return t.ChecksLater() || len(t.ReferencedBy) > 0 }
 
 // size returns how large a table was when it was analyzed.
 func (s *scan) size(t *catalog.Table) (pages int, tuples types.Datum, err error) {
@@ -337,6 +341,9 @@ func pgConstraint(s *scan) error {
 			}
 			if len(c.RefColumns) > 0 {
 				row = append(row, "confkey", ordinals(c.RefColumns))
+			}
+			if len(c.DeleteColumns) > 0 {
+				row = append(row, "confdelsetcols", ordinals(c.DeleteColumns))
 			}
 			if c.Kind == catalog.CheckConstraint {
 				row = append(row, "conbin", snap.expr(c.Expr, s.q.Path))

@@ -1,6 +1,8 @@
 package pgcatalog
 
 import (
+	"slices"
+
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -282,7 +284,7 @@ func infoKeyColumnUsage(s *scan) error {
 			row := []any{"constraint_catalog", db, "constraint_schema", schema, "constraint_name", c.Name, "table_catalog", db,
 				"table_schema", schema, "table_name", t.Name, "column_name", t.ColumnByID(id).Name, "ordinal_position", i + 1}
 			if c.Kind == catalog.ForeignKeyConstraint {
-				row = append(row, "position_in_unique_constraint", i+1)
+				row = append(row, "position_in_unique_constraint", positionInKey(snap, c, c.RefColumns[i]))
 			}
 			if err := s.row(row...); err != nil {
 				return err
@@ -290,6 +292,14 @@ func infoKeyColumnUsage(s *scan) error {
 		}
 		return nil
 	})
+}
+
+// positionInKey returns where a referenced column is in the index of a foreign key, from 1 on.
+func positionInKey(snap *snapshot, c *catalog.Constraint, column catalog.ColumnID) any {
+	if r, ok := snap.byID[c.RefTable].(*catalog.Table); ok && r.IndexByID(c.Index) != nil {
+		return 1 + slices.IndexFunc(r.IndexByID(c.Index).Columns, func(k catalog.IndexColumn) bool { return k.Column == column })
+	}
+	return nil
 }
 
 func infoConstraintColumnUsage(s *scan) error {
@@ -318,8 +328,11 @@ func infoConstraintTableUsage(s *scan) error {
 		if c.Kind == catalog.CheckConstraint {
 			return nil
 		}
+		if r, ok := snap.byID[c.RefTable].(*catalog.Table); ok {
+			t = r
+		}
 		db := snap.databaseName()
-		return s.row("table_catalog", db, "table_schema", schema, "table_name", t.Name, "constraint_catalog", db, "constraint_schema", schema, "constraint_name", c.Name)
+		return s.row("table_catalog", db, "table_schema", snap.schemaName(t.Schema), "table_name", t.Name, "constraint_catalog", db, "constraint_schema", schema, "constraint_name", c.Name)
 	})
 }
 
@@ -332,10 +345,14 @@ func infoReferential(s *scan) error {
 		rule := func(b byte) string {
 			return map[byte]string{'c': "CASCADE", 'n': "SET NULL", 'd': "SET DEFAULT", 'r': "RESTRICT"}[b]
 		}
-		row := []any{"constraint_catalog", db, "constraint_schema", schema, "constraint_name", c.Name, "match_option", "NONE",
+		match := "NONE"
+		if c.MatchType == catalog.MatchFull {
+			match = "FULL"
+		}
+		row := []any{"constraint_catalog", db, "constraint_schema", schema, "constraint_name", c.Name, "match_option", match,
 			"update_rule", orNoAction(rule(c.OnUpdate)), "delete_rule", orNoAction(rule(c.OnDelete))}
 		if r, ok := snap.byID[c.RefTable].(*catalog.Table); ok {
-			if ix := r.IndexByID(c.Index); ix != nil {
+			if ix := r.IndexByID(c.Index); ix != nil && ix.Constraint {
 				row = append(row, "unique_constraint_catalog", db, "unique_constraint_schema", snap.schemaName(r.Schema), "unique_constraint_name", ix.Name)
 			}
 		}

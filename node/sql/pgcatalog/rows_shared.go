@@ -210,7 +210,7 @@ func pgTables(s *scan) error {
 	}
 	for _, t := range snap.tables {
 		if err := s.row("schemaname", snap.schemaName(t.Schema), "tablename", t.Name, "tableowner", snap.roleName(t.Owner),
-			"hasindexes", len(indexes(t)) > 0, "hasrules", false, "hastriggers", false, "rowsecurity", false); err != nil {
+			"hasindexes", len(indexes(t)) > 0, "hasrules", false, "hastriggers", hasTriggers(t), "rowsecurity", false); err != nil {
 			return err
 		}
 	}

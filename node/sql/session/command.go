@@ -76,7 +76,9 @@ func (s *Session) command(st *parser.Statement) *command {
 	case *ast.Node_UnlistenStmt:
 		return noRows(func(context.Context) (string, error) { return "UNLISTEN", nil }) // nothing is listened to
 	case *ast.Node_ConstraintsSetStmt:
-		return noRows(func(context.Context) (string, error) { return "SET CONSTRAINTS", nil }) // none is deferrable
+		return noRows(func(ctx context.Context) (string, error) {
+			return "SET CONSTRAINTS", s.setConstraints(ctx, n.ConstraintsSetStmt)
+		})
 	case *ast.Node_CheckPointStmt:
 		return noRows(func(context.Context) (string, error) { return "CHECKPOINT", nil }) // every commit is durable
 	case *ast.Node_LockStmt:

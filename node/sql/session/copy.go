@@ -256,7 +256,7 @@ func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data frontend.
 	if err := flush(); err != nil {
 		return "", c.where(err, d.Line(), "")
 	}
-	return fmt.Sprintf("COPY %d", total), nil
+	return fmt.Sprintf("COPY %d", total), ins.Finish(ctx)
 }
 
 // copyRow turns fields into values, and returns how much they count for a batch.

@@ -166,6 +166,7 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 			defer s.tx.kv.Release(start.token)
 		}
 		for attempt, settings := 0, s.vars.assigned; ; attempt++ {
+			deferred := s.tx.deferred.Savepoint()
 			if p.cmd != nil {
 				tag, err = s.runNestedCommand(ctx, p, &r)
 			} else {
@@ -176,6 +177,7 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 			}
 			r.sent = 0
 			s.restoreSettings(settings)
+			s.tx.deferred.RollbackTo(deferred)
 			s.eng.metrics.retries.Inc()
 		}
 	})

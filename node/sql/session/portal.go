@@ -11,6 +11,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/constraint"
 	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -28,6 +29,10 @@ type prepared struct {
 	planned
 	nested    bool      // a routine runs it
 	variables variables // of that routine; nil: there are none
+
+	// For a query on the referencing table of a foreign key: that table, and who is told of its changes.
+	keyTable  catalog.ID
+	keyChecks *constraint.Statement
 
 	users   int   // the client that prepared it, and portals
 	charged int64 // see prepareCharged
@@ -292,7 +297,7 @@ func (s *Session) statementDone(onlyRead bool) {
 func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int64, commitAfter bool) (suspended bool, tag string, err error) {
 	s := pt.p.s
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
-	settings := s.vars.assigned
+	settings, deferred := s.vars.assigned, s.tx.deferred.Savepoint()
 	start := s.statementSavepoint(pt.p.cmd)
 	if start != nil {
 		defer s.tx.kv.Release(start.token)
@@ -317,6 +322,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 			return suspended, tag, err
 		}
 		s.restoreSettings(settings) // those of set_config
+		s.tx.deferred.RollbackTo(deferred)
 		s.eng.metrics.retries.Inc()
 	}
 }

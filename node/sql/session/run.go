@@ -46,6 +46,9 @@ func (p *prepared) replanIn(ctx context.Context, pc plan.Context) error {
 	pc.Variables = p.variables
 	searched := s.catalogView().Search()
 	pc.Catalog = relations{s, searched}
+	if p.keyTable != 0 {
+		pc.Catalog = keyRelations{relations{s, searched}, p.keyTable}
+	}
 	pl, err := plan.Prepare(ctx, pc, p.st, p.paramTypes)
 	if err != nil {
 		return err
@@ -212,7 +215,11 @@ func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, com
 	if err != nil {
 		return nil, err
 	}
-	rows, err := exec.Run(ctx, s.execContext(ctx, args, commitsNext), p.plan)
+	ec := s.execContext(ctx, args, commitsNext)
+	if checks := p.keyChecks; checks != nil {
+		ec.NewChecks = func() exec.Checks { return actionChecks{checks} }
+	}
+	rows, err := exec.Run(ctx, ec, p.plan)
 	if err != nil {
 		return nil, err
 	}
@@ -230,7 +237,7 @@ func (s *Session) execContext(ctx context.Context, args []types.Datum, commitsNe
 		Memory:  memory, Overwritten: s.tx.kv.Overwritten,
 		Temp:    s.eng.cfg.Temp,
 		Cores:   s.eng.cfg.Cores,
-		Virtual: virtualRows(names.Query), NewRowID: s.eng.newRowID, CommitsNext: commitsNext,
+		Virtual: virtualRows(names.Query), NewRowID: s.eng.newRowID, NewChecks: s.newChecks, CommitsNext: commitsNext,
 		ReadCommitted: s.tx.isolation == kv.ReadCommitted, Snapshot: s.tx.kv.ReadTimestamp(),
 		Eval: &builtins.EvalContext{Ctx: ctx, Env: env, Statement: started, Session: functions{s}, Backends: functions{s},
 			Catalog: names, Sequences: s.sequenceValues()},

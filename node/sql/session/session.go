@@ -15,6 +15,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/sizedlru"
 	"github.com/atolldb/atoll/node/sql/types"
 	"github.com/atolldb/atoll/node/txn"
 )
@@ -66,6 +67,8 @@ type Session struct {
 	kvActive   atomic.Pointer[txn.Txn]            // the block's transaction, for pg_locks
 	viewActive atomic.Pointer[catalog.Collection] // view, for sessions that wait for what it holds
 	oldest     atomic.Int64                       // where the open transaction began to read, in nanoseconds; 0: none is open
+
+	keyPlans *sizedlru.Cache[string, *prepared] // see keyPlan
 
 	nest  nesting
 	steps steps

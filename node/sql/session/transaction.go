@@ -10,6 +10,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/constraint"
 	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -38,6 +39,8 @@ type transaction struct {
 	nestedCommand bool
 	started       time.Time
 	before        *assigned // the settings to go back to on ROLLBACK
+	// deferred is nil until a statement needs it: see deferredChecks.
+	deferred *constraint.Deferred
 }
 
 type savepoint struct {
@@ -46,6 +49,7 @@ type savepoint struct {
 	settings *assigned
 	readOnly bool
 	locked   catalog.Savepoint
+	deferred constraint.Savepoint
 }
 
 // maxSavepoints bounds how deep one transaction nests.
@@ -160,6 +164,9 @@ func (s *Session) commit(ctx context.Context) error {
 // tryCommit is commit that leaves the block open after an error, to be run again or rolled back.
 func (s *Session) tryCommit(ctx context.Context) error {
 	if s.tx.kv != nil {
+		if err := s.checkDeferred(ctx); err != nil {
+			return err
+		}
 		if err := s.holdCursors(ctx); err != nil {
 			return err
 		}
@@ -198,6 +205,7 @@ func (s *Session) endBlock(committed bool) {
 	if committed {
 		settings = s.vars.withoutLocal()
 	}
+	s.tx.deferred.Close()
 	s.tx = nil
 	s.oldest.Store(0)
 	s.kvActive.Store(nil)
@@ -322,6 +330,7 @@ func (s *Session) savepointStmt(name string) (string, error) {
 			WithHint("Release those that are no longer needed.")
 	}
 	sp := savepoint{name: name, token: s.kvTxn().Savepoint(), settings: s.vars.assigned, readOnly: s.tx.readOnly}
+	sp.deferred = s.tx.deferred.Savepoint()
 	if s.view != nil {
 		sp.locked = s.view.Savepoint()
 	}
@@ -383,6 +392,7 @@ func (s *Session) rollbackToStmt(ctx context.Context, name string) (string, erro
 	}
 	s.tx.savepoints = s.tx.savepoints[:i+1]
 	s.tx.failed, s.tx.readOnly = false, sp.readOnly
+	s.tx.deferred.RollbackTo(sp.deferred)
 	s.closeCursorsAbove(i)
 	s.keepPortals(func(p frontend.Portal) bool { return p.(*portal).depth <= i })
 	s.restoreSettings(sp.settings)

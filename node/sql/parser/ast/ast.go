@@ -37,6 +37,8 @@ type (
 	ColumnRef                       = pg.ColumnRef
 	CommentStmt                     = pg.CommentStmt
 	CommonTableExpr                 = pg.CommonTableExpr
+	ConstrType                      = pg.ConstrType
+	ConstraintsSetStmt              = pg.ConstraintsSetStmt
 	Constraint                      = pg.Constraint
 	CopyStmt                        = pg.CopyStmt
 	CreateExtensionStmt             = pg.CreateExtensionStmt
@@ -218,6 +220,7 @@ const (
 	A_Expr_Kind_AEXPR_OP_ANY                     = pg.A_Expr_Kind_AEXPR_OP_ANY
 	A_Expr_Kind_AEXPR_SIMILAR                    = pg.A_Expr_Kind_AEXPR_SIMILAR
 	AlterTableType_AT_AddColumn                  = pg.AlterTableType_AT_AddColumn
+	AlterTableType_AT_AlterConstraint            = pg.AlterTableType_AT_AlterConstraint
 	AlterTableType_AT_AddConstraint              = pg.AlterTableType_AT_AddConstraint
 	AlterTableType_AT_AddIdentity                = pg.AlterTableType_AT_AddIdentity
 	AlterTableType_AT_AlterColumnType            = pg.AlterTableType_AT_AlterColumnType
