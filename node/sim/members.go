@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"sync"
@@ -20,6 +21,8 @@ type members struct {
 	leaving *node       // it is being decommissioned
 	flipped atomic.Bool // a byte of some replica was changed behind everybody's back
 	key     keys.Key    // whose
+	damaged *node       // where
+	damage  []byte      // the value with the flipped byte
 	suspect sync.Map    // keys.RangeID: ranges that held it
 	// forgetful are the nodes whose disk went back in time, by keys.NodeID.
 	forgetful sync.Map
@@ -129,8 +132,12 @@ func (s *sim) hasSubstitute(a *node) bool {
 }
 
 // quiet reports whether every range has all its voters and nothing else, as its leaseholder knows:
-// with a voter less, the loss of a disk would be one too many.
+// with a voter less, the loss of a disk would be one too many. A replica with a flipped byte counts as
+// missing, because it may be quarantined at any moment, and then it does not vote.
 func (s *sim) quiet() bool {
+	if s.damageRemains() {
+		return false
+	}
 	seen, led := map[keys.RangeID]bool{}, map[keys.RangeID]bool{}
 	for _, n := range s.nodes {
 		p := n.open()
@@ -306,25 +313,45 @@ func (s *sim) flip(n *node, k keys.Key) {
 	s.members.key = k
 	s.members.flipped.Store(true)
 	s.noteSuspects()
-	err := flipIn(p.host.Engines.State, k)
+	key, value, err := newestVersion(p.host.Engines.State, k)
+	if err == nil {
+		value[len(value)-1] ^= 1
+		s.members.damaged, s.members.damage = n, value
+		err = overwrite(p.host.Engines.State, key, value)
+	}
 	s.trace.add("n%d: flipped a byte of %s: %v", n.num(), k, err)
 }
 
-func flipIn(e *storage.StateEngine, k keys.Key) error {
+// damageRemains reports whether the node with the flipped byte may still have it.
+func (s *sim) damageRemains() bool {
+	n := s.members.damaged
+	if n == nil || n.retired.Load() {
+		return false
+	}
+	p := n.open()
+	if p == nil {
+		return true
+	}
+	_, value, err := newestVersion(p.host.Engines.State, s.members.key)
+	return err == nil && bytes.Equal(value, s.members.damage)
+}
+
+// newestVersion returns copies of the engine's key and value.
+func newestVersion(e *storage.StateEngine, k keys.Key) (key, value []byte, err error) {
 	it, err := e.NewIter(storage.IterOptions{Lower: k, Upper: k.Next()})
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	defer it.Close()
 	if !it.First() {
-		return fmt.Errorf("there is no %s", k)
+		return nil, nil, fmt.Errorf("there is no %s", k)
 	}
-	v, err := it.Value()
-	if err != nil {
-		return err
-	}
-	key, value := append([]byte(nil), it.EngineKey()...), append([]byte(nil), v...)
-	value[len(value)-1] ^= 1
+	value, err = it.Value()
+	return bytes.Clone(it.EngineKey()), bytes.Clone(value), err
+}
+
+// overwrite changes a value behind the back of the Raft log.
+func overwrite(e *storage.StateEngine, key, value []byte) error {
 	t, err := e.NewTable("flip")
 	if err != nil {
 		return err
