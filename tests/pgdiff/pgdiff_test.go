@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/sql/parser"
-	"github.com/atolldb/atoll/tests/e2e"
 )
 
 var (
@@ -32,17 +31,10 @@ type pair struct {
 	atollTime, postgresTime time.Duration
 }
 
-// connect dials $PGDIFF_ATOLL and $PGDIFF_POSTGRES, or servers that it starts.
+// connect dials both of Servers.
 func connect(t *testing.T) *pair {
 	t.Helper()
-	pdsn := os.Getenv("PGDIFF_POSTGRES")
-	if pdsn == "" {
-		pdsn = startPostgres(t)
-	}
-	adsn := os.Getenv("PGDIFF_ATOLL")
-	if adsn == "" {
-		adsn = e2e.StartCluster(t).DSN(1)
-	}
+	adsn, pdsn := Servers(t)
 	p := &pair{atollDSN: adsn, postgresDSN: pdsn}
 	var err error
 	if p.postgres, err = Dial(t.Context(), "PostgreSQL", pdsn); err != nil {

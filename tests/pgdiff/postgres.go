@@ -11,9 +11,23 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/atolldb/atoll/tests/e2e"
 )
 
 const pgBin = "/usr/lib/postgresql/15/bin"
+
+// Servers returns the connection strings $PGDIFF_ATOLL and $PGDIFF_POSTGRES, or those of servers that it starts.
+func Servers(t *testing.T) (atoll, postgres string) {
+	t.Helper()
+	if postgres = os.Getenv("PGDIFF_POSTGRES"); postgres == "" {
+		postgres = startPostgres(t)
+	}
+	if atoll = os.Getenv("PGDIFF_ATOLL"); atoll == "" {
+		atoll = e2e.StartCluster(t).DSN(1)
+	}
+	return atoll, postgres
+}
 
 // startPostgres starts PostgreSQL 15 in a folder of its own, with the collation C and the character types of C.UTF-8 (Atoll
 // orders text by bytes and knows the case of all letters), and returns its connection string. Without PostgreSQL the test is skipped.
