@@ -31,7 +31,7 @@ clean: ## remove bin/
 	rm -rf bin
 
 ##@ Test suites (SAMPLE=1 runs only the part of a suite that CI runs)
-.PHONY: test test-all test-unit test-race test-infra test-sim test-pgdiff test-fuzz test-e2e test-kube
+.PHONY: test test-all test-unit test-race test-infra test-sim test-pgdiff test-fuzz test-e2e test-kube test-regress test-apps
 suite = .ci/test $(if $(SAMPLE),--sample) $(@:test-%=%)
 
 test: deps-test build ## what CI runs: lint, unit tests, and a sample of each long suite
@@ -63,6 +63,13 @@ test-e2e: deps-test build ## real processes, real clients, lost zones
 
 test-kube: deps build ## the local Kubernetes, Atoll on it, and its zones lost (root)
 	$(suite)
+
+test-regress: deps-test build ## PostgreSQL's regression scripts, scored: [PGSRC=its source] [ONLY=a,b] [DETAILS=file] [REWRITE=1]
+	$(suite)
+
+test-apps: deps-test build ## the schemas of applications, beside PostgreSQL: CORPUS=folder [RUN=application]
+	$(if $(CORPUS),,$(error CORPUS is not set; CONTRIBUTING.md says how to fill the folder))
+	go test ./tests/apps -count=1 -timeout 60m -v -run 'TestApplications/$(RUN)' -args -corpus=$(abspath $(CORPUS)) | grep -v '^=== '
 
 ##@ Search longer, repeat a failure, measure
 .PHONY: sim sim-planted nemesis fuzz saturate zone-test bench
