@@ -263,7 +263,7 @@ func (c *conn) open(msg *pgproto3.StartupMessage) error {
 	sess, err := c.srv.engine.Connect(c.ctx, frontend.ConnectParams{
 		User: user, Database: database, Settings: settings,
 		RemoteAddr: c.nc.RemoteAddr().String(), ProcessID: c.pid, Notify: c, Reserved: reserved, Terminate: c.shutdown, Interrupt: c.raw.interrupt, Sending: c.raw.sending,
-		Deallocate: c.deallocate, KeepPortals: c.keepPortals,
+		Deallocate: c.deallocate, KeepPortals: c.keepPortals, Leave: c.leave,
 	})
 	if err != nil {
 		c.srv.dismiss(c)
@@ -377,7 +377,7 @@ func (c *conn) sendError(e *pgerror.Error) {
 func (c *conn) answer(err error) error {
 	c.answerPanic(err)
 	e := ToPG(err)
-	if why := c.leaving.Load(); why != nil && e.Code == pgerrcode.QueryCanceled {
+	if why := c.leaving.Load(); why != nil && (e.Code == pgerrcode.QueryCanceled || e.Code == why.Code) {
 		return why
 	}
 	if (e.Code == pgerrcode.CannotConnectNow || e.Code == pgerrcode.StatementCompletionUnknown) && c.srv.cfg.CutOff != nil && c.srv.cfg.CutOff() {

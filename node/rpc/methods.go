@@ -115,6 +115,8 @@ const (
 	MethodSQLCancel Method = 70
 	MethodSQLSchema Method = 71
 	MethodSQLStatus Method = 72
+	// MethodSQLGranted says that an advisory lock is granted. It needs clusterversion.SQLObjects.
+	MethodSQLGranted Method = 73
 
 	// Recovery after the loss of quorums for good (package host): callable without an identity, by
 	// CallAddr; the caller needs a node's certificate all the same.

@@ -45,6 +45,13 @@ func serveBackends(n *host.Node, e *session.Engine, pg *pgwire.Server) {
 		}
 		return []byte{1}, nil
 	})
+	n.Net.Handle(rpc.MethodSQLGranted, func(_ context.Context, _ keys.NodeID, b []byte) ([]byte, error) {
+		claim, err := decodeGranted(b)
+		if err == nil {
+			e.Granted(claim)
+		}
+		return nil, err
+	})
 }
 
 // Sessions implements session.Backends.
@@ -66,6 +73,11 @@ func (b backends) Signal(ctx context.Context, pid int32, user string, terminate 
 		return false, pgerror.Wrap(err, pgerrcode.ConnectionFailure, "node %d, which has process %d, does not answer", frontend.NodeOf(pid), pid)
 	}
 	return len(answer) > 0 && answer[0] != 0, nil
+}
+
+// Granted implements session.Backends.
+func (b backends) Granted(node keys.NodeID, claim uint64) {
+	b.n.Net.Notify(node, rpc.Control, rpc.MethodSQLGranted, encodeGranted(claim))
 }
 
 // cancel passes a client's cancel request on to the node that has the session. As in PostgreSQL, the
@@ -125,6 +137,7 @@ func sessionFields(s *catalog.SessionInfo, c *wire.Codec) {
 	wire.Runs(c, holdField, &s.Holds, holdFields)
 	wantFields(s, c)
 	wire.Bool(c, 22, &s.Sending)
+	wire.String(c, 23, &s.Advisory)
 }
 
 // holdField starts each hold. The fields of holds and of the want share the numbers of their session.
@@ -188,4 +201,15 @@ func encodeSignal(s signal) []byte { return sessionsFormat.Encode(s.fields) }
 func decodeSignal(b []byte) (s signal, err error) {
 	err = sessionsFormat.Decode(b, s.fields)
 	return s, err
+}
+
+func grantedFields(claim *uint64) func(*wire.Codec) {
+	return func(c *wire.Codec) { wire.Int(c, 1, claim) }
+}
+
+func encodeGranted(claim uint64) []byte { return sessionsFormat.Encode(grantedFields(&claim)) }
+
+func decodeGranted(b []byte) (claim uint64, err error) {
+	err = sessionsFormat.Decode(b, grantedFields(&claim))
+	return claim, err
 }

@@ -27,6 +27,7 @@ func TestFixtures(t *testing.T) {
 			}
 			a.sessions = append(a.sessions, catalog.SessionInfo{}, catalog.SessionInfo{Holds: []catalog.Hold{{}, {Reads: true}, {}}})
 		})...)
+	wiretest.Check(f, "granted", func(claim *uint64) []byte { return encodeGranted(*claim) }, decodeGranted, 7)
 	wiretest.Check(f, "signal", func(s *signal) []byte { return encodeSignal(*s) }, decodeSignal, wiretest.Samples(func(s *signal) {
 		if s.byClient = s.byClient && s.secret != 0; !s.byClient {
 			s.secret = 0

@@ -133,6 +133,7 @@ func (s *Server) run(ctx context.Context) error {
 		return err
 	}
 	defer closeWithin(catalogGrace, l.catalog.Close)
+	defer closeWithin(catalogGrace, l.engine.Close)
 	s.sql.Store(l)
 	listener, err := net.Listen("tcp", s.cfg.SQLListen)
 	if err != nil {

@@ -636,5 +636,6 @@ func FuzzDecodeSessions(f *testing.F) {
 			require.Len(t, waitsAgain, len(waits))
 		}
 		_, _ = decodeSignal(b)
+		_, _ = decodeGranted(b)
 	})
 }

@@ -148,6 +148,9 @@ func (db *DB) Close() {
 	db.wg.Wait()
 }
 
+// Clock returns the node's clock.
+func (db *DB) Clock() *hlc.Clock { return db.clock }
+
 // Drain waits until the background work that was begun so far is done, or ctx ends.
 func (db *DB) Drain(ctx context.Context) error {
 	tick := time.NewTicker(time.Millisecond)

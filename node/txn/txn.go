@@ -38,6 +38,8 @@ type Txn struct {
 	commitTS hlc.Timestamp
 	// deadlineSource is SetDeadline's; nil: there is no deadline.
 	deadlineSource func() hlc.Timestamp
+	// fence is SetFence's; nil: there is none.
+	fence func() hlc.Timestamp
 	// commitWait is LimitCommitWait's; 0: commitLockTimeout for the commit, nothing for what comes before.
 	commitWait time.Duration
 
@@ -140,12 +142,21 @@ func (t *Txn) Err() error { return t.err }
 // restarts. Each step of the commit calls it again: a schema lease is renewed while a long commit runs.
 func (t *Txn) SetDeadline(deadline func() hlc.Timestamp) { t.deadlineSource = deadline }
 
+// SetFence sets a second deadline, which outlasts restarts: that of the session's advisory locks (S31).
+// A result of zero means none.
+func (t *Txn) SetFence(fence func() hlc.Timestamp) { t.fence = fence }
+
 // deadline returns the present deadline of the commit; zero if there is none.
-func (t *Txn) deadline() hlc.Timestamp {
-	if t.deadlineSource == nil {
-		return hlc.Timestamp{}
+func (t *Txn) deadline() (d hlc.Timestamp) {
+	if t.deadlineSource != nil {
+		d = t.deadlineSource()
 	}
-	return t.deadlineSource()
+	if t.fence != nil {
+		if f := t.fence(); d.IsEmpty() || !f.IsEmpty() && f.Less(d) {
+			d = f
+		}
+	}
+	return d
 }
 
 // Step begins a statement: it sees all writes so far and none of its own. Before the first

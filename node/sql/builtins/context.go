@@ -24,6 +24,7 @@ type EvalContext struct {
 	Catalog   Catalog
 	Sequences Sequences
 	Backends  Backends
+	Advisory  AdvisoryLocks
 	// Memory is the statement's budget; nil: there is no limit.
 	Memory Memory
 	// Turn bounds how many statements compute at once; nil: nothing does.

@@ -108,6 +108,8 @@ func sessionFuncs(r *registry) {
 	}),
 		"pg_current_xact_id", "pg_current_xact_id_if_assigned")
 	sequenceFuncs(r)
+	advisoryFuncs(r)
+	hashFuncs(r)
 }
 
 func withSequences(f func(ctx context.Context, q Sequences, a []types.Datum) (types.Datum, error)) Eval {

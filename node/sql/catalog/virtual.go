@@ -32,7 +32,9 @@ type VirtualQuery struct {
 	Settings func() []Setting
 	// Sessions lists the cluster's sessions for pg_stat_activity and pg_locks; nil: none.
 	Sessions func(context.Context) []SessionInfo
-	Cluster  ClusterInfo // nil: the atoll views are empty
+	// AdvisoryLocks lists the cluster's advisory locks for pg_locks; nil: none.
+	AdvisoryLocks func(ctx context.Context, emit func(AdvisoryLock) error) error
+	Cluster       ClusterInfo // nil: the atoll views are empty
 	// ClusterVersion answers atoll.cluster_version and atoll.node_versions; nil: they are empty.
 	ClusterVersion func(context.Context) (VersionInfo, error)
 	// Equal holds conditions "column = value" that the rows must meet, by the column's place in
@@ -62,7 +64,18 @@ type SessionInfo struct {
 	Wait                                            *LockWait // nil: it waits for nobody
 	Sending                                         bool      // its statement is writing to the client
 	Holds                                           []Hold
-	Wants                                           *Want // nil: it waits for no object
+	Wants                                           *Want  // nil: it waits for no object
+	Advisory                                        string // the key of the advisory lock that it waits for; empty: none
+}
+
+// AdvisoryLock is a row of pg_locks for an advisory lock.
+type AdvisoryLock struct {
+	Database        ID
+	High, Low       uint32
+	Form            int16 // 1: High and Low are the halves of one key; 2: they are two keys
+	PID             int32
+	Shared, Granted bool
+	Since           time.Time
 }
 
 // LockWait is a transaction that waits until others let a row or an object go.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -26,6 +27,8 @@ type ConnectParams struct {
 	Reserved bool
 	// Terminate ends the connection from another goroutine, as soon as it can be told why.
 	Terminate func()
+	// Leave is Terminate with another reason, which the client is told.
+	Leave func(why *pgerror.Error)
 	// Interrupt lets a row or message that waits for a client that does not read return with
 	// context.Canceled. Only while a statement runs: what was to be sent leaves with what follows.
 	Interrupt func()

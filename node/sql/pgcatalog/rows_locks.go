@@ -64,7 +64,25 @@ func pgLocks(s *scan) error {
 			}
 		}
 	}
-	return nil
+	return advisoryLocks(s)
+}
+
+func advisoryLocks(s *scan) error {
+	if s.q.AdvisoryLocks == nil {
+		return nil
+	}
+	return s.q.AdvisoryLocks(s.ctx, func(l catalog.AdvisoryLock) error {
+		mode := catalog.Exclusive
+		if l.Shared {
+			mode = catalog.Share
+		}
+		var since any
+		if !l.Granted {
+			since = l.Since
+		}
+		return s.row("locktype", "advisory", "database", l.Database, "classid", int64(l.High), "objid", int64(l.Low), "objsubid", l.Form,
+			"virtualtransaction", virtualXID(l.PID), "pid", l.PID, "mode", mode.String(), "granted", l.Granted, "fastpath", false, "waitstart", since)
+	})
 }
 
 // heldRelations returns each relation and mode once, by ID. A transaction may use several versions of a table.

@@ -350,6 +350,8 @@ func pgStatActivity(s *scan) error {
 			event := "transactionid"
 			if a.Wants != nil {
 				event = "relation"
+			} else if a.Advisory != "" {
+				event = "advisory"
 			}
 			row = append(row, "wait_event_type", "Lock", "wait_event", event)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/frontend"
@@ -23,6 +24,8 @@ type Backends interface {
 	Sessions(ctx context.Context) ([]catalog.SessionInfo, []catalog.LockWait)
 	// Signal is Engine.Signal on the node that has the session.
 	Signal(ctx context.Context, pid int32, user string, terminate bool) (bool, error)
+	// Granted is Engine.Granted on another node. It does not block, and the message may be lost.
+	Granted(node keys.NodeID, claim uint64)
 }
 
 // activity is what the session does, as others see it. It is never changed.
@@ -88,6 +91,7 @@ func (e *Engine) Sessions() []catalog.SessionInfo {
 		info := catalog.SessionInfo{PID: int32(s.pid), Database: s.database, User: s.loginUser, DatabaseID: s.databaseID, UserID: s.loginID, Client: s.remote, BackendStart: s.started,
 			Application: a.application, State: a.state, Query: a.query, TxnStart: a.txnStart, QueryStart: a.queryStart, StateChange: a.changeTime}
 		info.Sending = a.state == stateActive && s.sending != nil && s.sending()
+		info.Advisory = string(s.locks.Awaited())
 		if t := s.kvActive.Load(); t != nil {
 			info.Txn = t.SentID()
 		}
@@ -110,6 +114,7 @@ func (e *Engine) allSessions(ctx context.Context) []catalog.SessionInfo {
 		out = append(out, others...)
 		joinWaits(out, waits)
 	}
+	e.locks.JoinWaits(ctx, out)
 	catalog.JoinWants(out)
 	return out
 }

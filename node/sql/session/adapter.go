@@ -116,6 +116,7 @@ type CatalogDB struct {
 // Run implements catalog.DB.
 func (c CatalogDB) Run(ctx context.Context, name string, f func(context.Context, catalog.Txn) error) error {
 	return c.DB.Run(ctx, txn.Options{Name: name}, func(ctx context.Context, t *txn.Txn) error {
+		t.SetFence(fenceOf(ctx))
 		return f(ctx, catalogTxn{t: t})
 	})
 }

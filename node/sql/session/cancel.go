@@ -61,8 +61,11 @@ func (s *Session) idles() {
 
 // interruptible runs f as one step, with a context that Cancel and statement_timeout end.
 func (s *Session) interruptible(ctx context.Context, f func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
+	ctx, cancel := context.WithCancelCause(s.fenced(ctx))
 	defer cancel(nil)
+	if err := s.locks.Err(); err != nil {
+		return err
+	}
 	end, err := s.beginStep(cancel)
 	if err != nil {
 		return err

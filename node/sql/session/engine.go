@@ -18,6 +18,7 @@ import (
 	"github.com/atolldb/atoll/node/cores"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/sql/advisory"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/exec"
 	"github.com/atolldb/atoll/node/sql/frontend"
@@ -82,6 +83,7 @@ type Engine struct {
 	started time.Time
 	secret  atomic.Pointer[[]byte] // see loginSecret
 	memory  *exec.Memory           // of all statements
+	locks   *advisory.Manager
 
 	mu       sync.Mutex
 	sessions map[*Session]struct{}
@@ -105,6 +107,7 @@ func NewEngine(cfg Config) (*Engine, error) {
 	e := &Engine{cfg: cfg, memory: exec.NewMemory("node", "--sql-memory", cfg.SQLMemory, nil), started: time.Now(), sessions: map[*Session]struct{}{}}
 	e.metrics.retries = prometheus.NewCounter(prometheus.CounterOpts{Name: "atoll_sql_statement_retries_total",
 		Help: "Statements run again inside the server after a conflict."})
+	e.locks = e.newAdvisoryLocks()
 	if cfg.Backends != nil {
 		cfg.Catalog.KnowSessions(e.allSessions)
 	}
@@ -124,6 +127,9 @@ func NewEngine(cfg Config) (*Engine, error) {
 	return e, nil
 }
 
+// Close ends the engine's background work, and the sessions that depend on it.
+func (e *Engine) Close() { e.locks.Close() }
+
 // connectTimeout bounds how long a client waits for its session when ranges do not answer.
 const connectTimeout = 20 * time.Second
 
@@ -135,6 +141,7 @@ func (e *Engine) Connect(ctx context.Context, p frontend.ConnectParams) (fronten
 		named: map[string]*namedStatement{}, cursors: map[string]*cursor{},
 		holds: holdings{budget: exec.NewMemory("session", "--query-memory", e.cfg.QueryMemory, e.memory)},
 	}
+	s.locks = e.locks.NewHolder(int32(p.ProcessID), p.Leave)
 	cctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	db, err := s.identify(cctx)

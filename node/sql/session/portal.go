@@ -298,6 +298,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 	s := pt.p.s
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
 	settings, deferred := s.vars.assigned, s.tx.deferred.Savepoint()
+	s.locks.BeginStatement()
 	start := s.statementSavepoint(pt.p.cmd)
 	if start != nil {
 		defer s.tx.kv.Release(start.token)
@@ -318,11 +319,12 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 			return suspended, tag, err
 		}
 		again := retryable(err) && attempt < s.vars.integer("atoll.max_retries") || pt.metLock(err, committing)
-		if !again || !s.restart(ctx, pt, out, start, err, committing) {
+		if !again || !s.locks.CanUndo() || !s.restart(ctx, pt, out, start, err, committing) {
 			return suspended, tag, err
 		}
 		s.restoreSettings(settings) // those of set_config
 		s.tx.deferred.RollbackTo(deferred)
+		s.locks.Undo(ctx)
 		s.eng.metrics.retries.Inc()
 	}
 }
@@ -445,7 +447,7 @@ func (s *Session) restart(ctx context.Context, pt *portal, out frontend.RowWrite
 // that nothing may be uncertain to what it has still to read (SAFETY S14).
 func (e *runningPlan) leaving() error {
 	s := e.s
-	if s.tx == nil || s.tx.kv.Settled() || !e.rows.Reading() || s.vars.integer("atoll.max_retries") == 0 ||
+	if s.tx == nil || s.tx.kv.Settled() || !e.rows.Reading() || s.vars.integer("atoll.max_retries") == 0 || !s.locks.CanUndo() ||
 		s.tx.isolation != kv.ReadCommitted && (s.tx.statements > 1 || len(s.tx.savepoints) > 0) {
 		return nil
 	}

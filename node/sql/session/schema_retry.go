@@ -17,7 +17,7 @@ func (s *Session) statementSavepoint(cmd *command) *savepoint {
 	if cmd == nil || !cmd.latest || first || s.tx.isolation != kv.ReadCommitted {
 		return nil
 	}
-	return &savepoint{token: s.kvTxn().Savepoint(), locked: s.catalogView().Savepoint()}
+	return &savepoint{token: s.kvTxn().Savepoint(), locked: s.catalogView().Savepoint(), session: s.sessionPoint()}
 }
 
 // restartFrom rolls back to the statement's savepoint, and reports whether the statement can run again.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/panics"
+	"github.com/atolldb/atoll/node/sql/advisory"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/frontend"
@@ -61,6 +62,7 @@ type Session struct {
 	named   map[string]*namedStatement
 	cursors map[string]*cursor
 	seq     *ddl.Sequences
+	locks   *advisory.Holder
 	lag     statementLag // of the last statement that read at the nearest replica
 
 	activity   atomic.Pointer[activity]           // for pg_stat_activity
@@ -137,6 +139,7 @@ func (s *Session) Sync(ctx context.Context, failed bool) error {
 // Close implements frontend.Session.
 func (s *Session) Close() {
 	s.rollback()
+	s.locks.UnlockAll(s.ctx)
 	s.closeCursors()
 	for _, ns := range s.named {
 		ns.p.Close()
@@ -161,6 +164,7 @@ func (s *Session) failBlock() {
 	case n == 0:
 		written := s.written // for the error's text
 		s.renewTxn()
+		s.locks.RollbackTo(s.ctx, 0)
 		s.written = written
 		s.oldest.Store(0)
 		s.kvActive.Store(nil)
@@ -181,6 +185,7 @@ func (s *Session) abandon() {
 	_ = panics.Run(func() error {
 		s.endCursors(false)
 		s.renewTxn()
+		s.locks.RollbackTo(s.ctx, 0)
 		return nil
 	})
 }

@@ -418,6 +418,7 @@ func (s *Session) discard(st *ast.DiscardStmt) (string, error) {
 	case ast.DiscardMode_DISCARD_ALL:
 		s.deallocateAll()
 		s.closeCursors()
+		s.locks.UnlockAll(s.ctx)
 		s.seq = nil
 		s.vars.assigned = &assigned{}
 		s.applySettings()

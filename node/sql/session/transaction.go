@@ -50,7 +50,15 @@ type savepoint struct {
 	readOnly bool
 	locked   catalog.Savepoint
 	deferred constraint.Savepoint
+	session  *sessionPoint // nil: a rollback leaves advisory locks alone
 }
+
+// sessionPoint is what a savepoint remembers of the block's effects outside its transaction.
+type sessionPoint struct{ advisory int }
+
+func (s *Session) sessionPoint() *sessionPoint { return &sessionPoint{advisory: s.locks.Savepoint()} }
+
+func (s *Session) backTo(ctx context.Context, p *sessionPoint) { s.locks.RollbackTo(ctx, p.advisory) }
 
 // maxSavepoints bounds how deep one transaction nests.
 const maxSavepoints = 10_000
@@ -173,7 +181,7 @@ func (s *Session) tryCommit(ctx context.Context) error {
 		if err := s.eng.beforeCommit(ctx, s); err != nil {
 			return err
 		}
-		if err := s.tx.kv.Commit(ctx); err != nil {
+		if err := s.commitFenced(ctx); err != nil {
 			return err
 		}
 	}
@@ -215,6 +223,7 @@ func (s *Session) endBlock(committed bool) {
 		_ = s.chargeSettings(min(0, s.vars.size()-s.vars.held)) // savepoints are gone
 	}
 	s.dropUncommitted(committed)
+	s.locks.RollbackTo(s.ctx, 0) // last: the next holder must find the block's schema changes
 }
 
 // transactionStmt runs BEGIN, COMMIT, ROLLBACK, SAVEPOINT and their kin.
@@ -329,7 +338,7 @@ func (s *Session) savepointStmt(name string) (string, error) {
 		return "", pgerror.New(pgerrcode.ProgramLimitExceeded, "a transaction can hold %d savepoints", maxSavepoints).
 			WithHint("Release those that are no longer needed.")
 	}
-	sp := savepoint{name: name, token: s.kvTxn().Savepoint(), settings: s.vars.assigned, readOnly: s.tx.readOnly}
+	sp := savepoint{name: name, token: s.kvTxn().Savepoint(), settings: s.vars.assigned, readOnly: s.tx.readOnly, session: s.sessionPoint()}
 	sp.deferred = s.tx.deferred.Savepoint()
 	if s.view != nil {
 		sp.locked = s.view.Savepoint()
@@ -404,6 +413,9 @@ func (s *Session) undoSince(ctx context.Context, sp *savepoint) error {
 	err := s.kvTxn().RollbackTo(ctx, sp.token)
 	if err == nil && s.view != nil {
 		s.view.UnlockSince(ctx, sp.locked)
+	}
+	if err == nil && sp.session != nil {
+		s.backTo(ctx, sp.session)
 	}
 	return err
 }
