@@ -274,6 +274,7 @@ func (r *Role) fields(c *wire.Codec) {
 	wire.Sint(c, 11, &r.ValidUntil)
 	wire.List(c, 12, &r.MemberOf, wire.NoLimit, (*Membership).fields)
 	wire.Repeated(c, 13, &r.Settings, wire.NoLimit, wire.String)
+	wire.List(c, 57, &r.InDatabases, wire.NoLimit, (*DatabaseSettings).fields)
 }
 
 func (m *Membership) fields(c *wire.Codec) {

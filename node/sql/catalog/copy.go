@@ -39,6 +39,10 @@ func (d *Role) Copy() Descriptor {
 	c := *d
 	c.Header = d.Header.copy()
 	c.MemberOf = slices.Clone(d.MemberOf)
+	c.InDatabases = slices.Clone(d.InDatabases)
+	for i := range c.InDatabases {
+		c.InDatabases[i].Settings = slices.Clone(c.InDatabases[i].Settings)
+	}
 	c.Settings = slices.Clone(d.Settings)
 	return &c
 }

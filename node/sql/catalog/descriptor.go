@@ -413,6 +413,8 @@ type Role struct {
 	ValidUntil int64 // microseconds since 2000-01-01; 0: for ever
 	MemberOf   []Membership
 	Settings   []string // ALTER ROLE SET: name=value
+	// InDatabases is what ALTER ROLE IN DATABASE has set. It may name databases that were dropped.
+	InDatabases []DatabaseSettings
 }
 
 // Membership is a granted role.

@@ -88,3 +88,32 @@ func decodeSettings(b []byte) (list []string, err error) {
 	err = decodeRecord(b, "cluster settings", settingsFields(&list))
 	return list, err
 }
+
+// DatabaseSettings are a role's settings in one database, each name=value.
+type DatabaseSettings struct {
+	Database ID
+	Settings []string
+}
+
+func (s *DatabaseSettings) fields(c *wire.Codec) {
+	wire.Int(c, 1, &s.Database)
+	wire.Repeated(c, 2, &s.Settings, wire.NoLimit, wire.String)
+}
+
+// SettingsIn returns the role's settings for one database only. The result is not to be changed.
+func (r *Role) SettingsIn(database ID) []string {
+	for _, s := range r.InDatabases {
+		if s.Database == database {
+			return s.Settings
+		}
+	}
+	return nil
+}
+
+// SetSettingsIn replaces the role's settings for one database.
+func (r *Role) SetSettingsIn(database ID, list []string) {
+	r.InDatabases = slices.DeleteFunc(r.InDatabases, func(s DatabaseSettings) bool { return s.Database == database })
+	if len(list) > 0 {
+		r.InDatabases = append(r.InDatabases, DatabaseSettings{database, list})
+	}
+}

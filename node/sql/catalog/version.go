@@ -16,7 +16,12 @@ import (
 // foreign key, and drop the key when it changes the table (SAFETY S30).
 func NeedsVersion(d Descriptor) string {
 	switch d := d.(type) {
-	case *Database, *Schema, *Sequence, *Role:
+	case *Database, *Schema, *Sequence:
+		return ""
+	case *Role:
+		if len(d.InDatabases) > 0 {
+			return "ALTER ROLE ... IN DATABASE"
+		}
 		return ""
 	case *Table:
 		return d.needsVersion()

@@ -48,6 +48,7 @@ type VirtualQuery struct {
 // Setting is a row of pg_settings.
 type Setting struct {
 	Name, Value, Unit, Category, Description string
+	Context                                  string
 	Type                                     string // bool, enum, integer, real, string
 	Min, Max, BootValue, ResetValue, Source  string
 	Enum                                     []string

@@ -306,8 +306,11 @@ func (x *Executor) alterRole(ctx context.Context, s *ast.AlterRoleStmt) error {
 }
 
 func (x *Executor) alterRoleSet(ctx context.Context, s *ast.AlterRoleSetStmt) error {
-	if s.Role == nil || s.Database != "" {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "ALTER ROLE ALL SET and ALTER ROLE ... IN DATABASE are not supported yet")
+	if s.Role == nil && s.Database != "" {
+		return x.alterDatabaseSet(ctx, &ast.AlterDatabaseSetStmt{Dbname: s.Database, Setstmt: s.Setstmt})
+	}
+	if s.Role == nil {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "ALTER ROLE ALL SET is not supported").WithHint("Use ALTER SYSTEM SET.")
 	}
 	r, err := x.roleToAlter(ctx, s.Role)
 	if err != nil {
@@ -318,8 +321,26 @@ func (x *Executor) alterRoleSet(ctx context.Context, s *ast.AlterRoleSetStmt) er
 			return err
 		}
 	}
+	if s.Database != "" {
+		return x.alterRoleInDatabase(ctx, r.ID, s)
+	}
 	return x.changeRole(ctx, r.ID, func(m *catalog.Role) (err error) {
 		m.Settings, err = x.ChangeSettings(m.Settings, s.Setstmt)
+		return err
+	})
+}
+
+func (x *Executor) alterRoleInDatabase(ctx context.Context, role catalog.ID, s *ast.AlterRoleSetStmt) error {
+	d, err := x.Session.Catalog().ResolveDatabase(ctx, s.Database)
+	if err != nil {
+		return err
+	}
+	if d == nil {
+		return pgerror.New(pgerrcode.InvalidCatalogName, "database %q does not exist", s.Database)
+	}
+	return x.changeRole(ctx, role, func(m *catalog.Role) error {
+		list, err := x.ChangeSettings(m.SettingsIn(d.ID), s.Setstmt)
+		m.SetSettingsIn(d.ID, list)
 		return err
 	})
 }

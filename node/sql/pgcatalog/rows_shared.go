@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -46,6 +47,14 @@ func pgDBRoleSetting(s *scan) error {
 	for _, r := range snap.roles {
 		if err := row(0, r.ID, r.Settings); err != nil {
 			return err
+		}
+		for _, in := range r.InDatabases {
+			if !slices.ContainsFunc(snap.databases, func(d *catalog.Database) bool { return d.ID == in.Database }) {
+				continue
+			}
+			if err := row(in.Database, r.ID, in.Settings); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -187,7 +196,7 @@ func pgSettings(s *scan) error {
 			source = "default"
 		}
 		if err := s.row("name", g.Name, "setting", g.Value, "unit", unit, "category", g.Category, "short_desc", g.Description,
-			"context", "user", "vartype", g.Type, "source", source, "min_val", lo, "max_val", hi, "enumvals", enum,
+			"context", g.Context, "vartype", g.Type, "source", source, "min_val", lo, "max_val", hi, "enumvals", enum,
 			"boot_val", g.BootValue, "reset_val", g.ResetValue, "pending_restart", false); err != nil {
 			return err
 		}

@@ -214,8 +214,11 @@ func (s *Session) identify(ctx context.Context) (*catalog.Database, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.storedSettings(cluster, db.Settings, role.Settings)
-	return db, s.defaultRole(ctx, role.Settings, db.Settings)
+	s.storedSettings("configuration file", cluster)
+	s.storedSettings("database", db.Settings)
+	s.storedSettings("user", role.Settings)
+	s.storedSettings("database user", role.SettingsIn(db.ID))
+	return db, s.defaultRole(ctx, role.SettingsIn(db.ID), role.Settings, db.Settings)
 }
 
 func firstError(err error, otherwise *pgerror.Error) error {
@@ -237,11 +240,14 @@ func fatalError(code, format string, args ...any) *pgerror.Error {
 // startupSettings takes the parameters of the startup message, options included.
 func (s *Session) startupSettings(params map[string]string) error {
 	set := func(name, value string) error {
+		if err := mayChange(name, byStartup, s.role.Superuser); err != nil {
+			return err
+		}
 		v, err := normalize(name, value)
 		if err != nil {
 			return err
 		}
-		s.vars.defaults[strings.ToLower(name)] = v
+		s.vars.setDefault(name, v, "client")
 		return nil
 	}
 	for name, value := range params {

@@ -115,7 +115,7 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 			return "", err
 		}
 		x := &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
-			ChangeSettings: changeStoredSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s}}
+			ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s}}
 		defer s.opens(st)()
 		return x.Execute(s.catalogView().WithSteps(ctx), st.Node)
 	}

@@ -83,7 +83,7 @@ func (s *Session) virtualQuery() *catalog.VirtualQuery {
 func (s *Session) settingRows() []catalog.Setting {
 	var out []catalog.Setting
 	for _, name := range s.vars.names() {
-		r := catalog.Setting{Name: name, Type: "string", Category: "Atoll", ResetValue: s.defaultOf(name), Source: "default"}
+		r := catalog.Setting{Name: name, Type: "string", Context: "user", Category: "Atoll", ResetValue: s.defaultOf(name), Source: s.vars.source(name)}
 		if d, ok := settingIndex[strings.ToLower(name)]; ok {
 			d.describe(&r)
 		}

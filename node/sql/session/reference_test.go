@@ -148,21 +148,17 @@ func writeSettings(b *strings.Builder) {
 	for _, s := range settingTable {
 		set, def := "yes", s.def
 		switch {
-		case s.internal:
+		case s.internal || s.ofServer() || s.name == "seed":
 			set = "no"
 		case s.fixed:
 			set = "default only"
+		case s.only != nil:
+			set = strings.Join(s.only, ", ")
 		case s.kind == kindEnum:
 			set = strings.Join(s.enum, ", ")
 		}
-		switch {
-		case s.kind == kindMillis && def != "0":
-			def += "ms"
-		case s.kind == kindMemory:
-			def += "kB"
-		}
 		if def != "" {
-			def = "`" + def + "`"
+			def = "`" + display(strings.ToLower(s.name), def) + "`"
 		}
 		fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", s.name, def, set, s.desc)
 	}

@@ -243,7 +243,7 @@ func endsBlock(st *parser.Statement) bool {
 		return false
 	}
 	switch t.Kind.String() {
-	case "TRANS_STMT_COMMIT", "TRANS_STMT_ROLLBACK", "TRANS_STMT_ROLLBACK_TO":
+	case "TRANS_STMT_COMMIT", "TRANS_STMT_ROLLBACK", "TRANS_STMT_ROLLBACK_TO", "TRANS_STMT_PREPARE":
 		return true
 	}
 	return false

@@ -3,6 +3,7 @@ package session
 import (
 	"maps"
 	"math"
+	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -22,98 +23,94 @@ const (
 	kindString settingKind = iota
 	kindBool
 	kindInt
-	kindMillis // a duration; a bare number is milliseconds
-	kindMemory // a bare number is kilobytes
+	kindReal
 	kindEnum
+	kindMillis // in ownSettings only: an integer whose unit is milliseconds
 )
+
+// kindNames are those of pg_settings.vartype.
+var kindNames = []string{"string", "bool", "integer", "real", "enum"}
 
 // setting is one run-time parameter. Those that are fixed answer SHOW and refuse SET with
 // another value; clients ask for many of them and set them to what they are.
 type setting struct {
-	name     string
-	kind     settingKind
-	def      string
-	min, max int64
-	enum     []string
-	fixed    bool // only the default is supported
-	internal bool // can't be set at all (server_version)
-	report   bool // sent as ParameterStatus
-	desc     string
+	name              string
+	kind              settingKind
+	def               string
+	min, max          float64
+	unit              string // what a bare number counts, as in pg_settings
+	enum              []string
+	only              []string // the values of enum that are supported; nil: all
+	context, category string   // as in pg_settings
+	fixed             bool     // only the default is supported
+	internal          bool     // can't be set at all (server_version)
+	report            bool     // sent as ParameterStatus
+	desc              string
 }
 
-// settingTable lists every parameter a session knows. A custom one (with a dot) may be set freely.
-var settingTable = []setting{
+// ownSettings lists the parameters that act, that refuse values, or whose default is not PostgreSQL's. Of those that
+// PostgreSQL has, postgresSettings gives the type and the bounds. It also adds all others, which have no effect.
+var ownSettings = []setting{
 	{name: "application_name", report: true, desc: "Name that the client gave itself."},
+	{name: "array_nulls", def: "on", fixed: true, desc: "NULL in the text of an array is a null element."},
 	{name: "atoll.max_retries", kind: kindInt, def: "10", max: 1000, desc: "How often a statement is run again inside the server after a conflict."},
 	{name: "atoll.max_schema_stall", kind: kindMillis, def: "1000", min: 250, max: math.MaxInt32,
 		desc: "Longest time for which a schema change or LOCK TABLE keeps new statements waiting before it has its lock."},
-	{name: "bytea_output", kind: kindEnum, def: "hex", enum: []string{"hex", "escape"}, desc: "Output format for bytea."},
+	{name: "bytea_output", def: "hex", desc: "Output format for bytea."},
 	{name: "backslash_quote", def: "safe_encoding", fixed: true, desc: "Whether \\' is allowed in string literals."},
 	{name: "check_function_bodies", kind: kindBool, def: "on", desc: "Accepted for pg_dump; there are no function bodies."},
-	{name: "client_connection_check_interval", kind: kindMillis, def: "500", max: math.MaxInt32,
+	{name: "client_connection_check_interval", def: "500",
 		desc: "Time between checks that the client is still there while a statement runs; 0 is none."},
 	{name: "client_encoding", def: "UTF8", report: true, desc: "The client's encoding: UTF8."},
-	{name: "client_min_messages", kind: kindEnum, def: "notice", enum: []string{"debug5", "debug4", "debug3", "debug2", "debug1", "debug", "log", "notice", "warning", "error"}, desc: "Least severe notice that is sent."},
+	{name: "client_min_messages", def: "notice", desc: "Least severe notice that is sent."},
 	{name: "DateStyle", def: "ISO, MDY", report: true, desc: "Display format of dates: ISO."},
-	{name: "deadlock_timeout", kind: kindMillis, def: "1000", min: 1, max: math.MaxInt32, fixed: true, desc: "Time before a lock wait looks for a deadlock."},
 	{name: "default_table_access_method", def: "heap", fixed: true, desc: "Accepted for pg_dump."},
-	{name: "default_tablespace", desc: "Accepted for pg_dump; placement is a policy's matter."},
+	{name: "default_text_search_config", def: "pg_catalog.english", desc: "Text search configuration of functions that name none."},
 	{name: "default_with_oids", kind: kindBool, def: "off", fixed: true, desc: "Accepted for old dumps; rows have no OIDs."},
-	{name: "default_transaction_deferrable", kind: kindBool, def: "off", desc: "Default deferrable status of new transactions."},
-	{name: "default_transaction_isolation", kind: kindEnum, def: "read committed", enum: isolationNames, desc: "Isolation level of new transactions."},
-	{name: "default_transaction_read_only", kind: kindBool, def: "off", report: true, desc: "Default read-only status of new transactions."},
+	{name: "default_transaction_deferrable", def: "off", desc: "Default deferrable status of new transactions."},
+	{name: "default_transaction_isolation", def: "read committed", desc: "Isolation level of new transactions."},
+	{name: "default_transaction_read_only", def: "off", report: true, desc: "Default read-only status of new transactions."},
 	{name: "default_transaction_use_follower_reads", kind: kindBool, def: "off",
 		desc: "New transactions only read, at a time that the nearest replicas can answer for (AS OF SYSTEM TIME follower_read_timestamp())."},
-	{name: "enable_hashjoin", kind: kindBool, def: "on", desc: "Accepted; the planner chooses."},
-	{name: "enable_indexscan", kind: kindBool, def: "on", desc: "Accepted; the planner chooses."},
-	{name: "enable_nestloop", kind: kindBool, def: "on", desc: "Accepted; the planner chooses."},
-	{name: "enable_seqscan", kind: kindBool, def: "on", desc: "Accepted; the planner chooses."},
-	{name: "escape_string_warning", kind: kindBool, def: "on", desc: "Accepted."},
-	{name: "extra_float_digits", kind: kindInt, def: "1", min: -15, max: 3, desc: "Digits shown for floating-point values."},
-	{name: "geqo", kind: kindBool, def: "on", desc: "Accepted."},
-	{name: "idle_in_transaction_session_timeout", kind: kindMillis, def: "0", max: math.MaxInt32, desc: "Longest idle time inside a transaction; 0 is none."},
-	{name: "idle_session_timeout", kind: kindMillis, def: "0", max: math.MaxInt32, desc: "Longest idle time outside a transaction; 0 is none."},
-	{name: "in_hot_standby", kind: kindBool, def: "off", internal: true, report: true, desc: "Every node takes writes."},
-	{name: "integer_datetimes", kind: kindBool, def: "on", internal: true, report: true, desc: "Timestamps are 64-bit integers."},
-	{name: "IntervalStyle", kind: kindEnum, def: "postgres", enum: []string{"postgres", "iso_8601"}, report: true, desc: "Display format of intervals."},
+	{name: "exit_on_error", def: "off", fixed: true, desc: "An error does not end the session."},
+	{name: "extra_float_digits", def: "1", desc: "Digits shown for floating-point values."},
+	{name: "idle_in_transaction_session_timeout", def: "0", desc: "Longest idle time inside a transaction; 0 is none."},
+	{name: "idle_session_timeout", def: "0", desc: "Longest idle time outside a transaction; 0 is none."},
+	{name: "in_hot_standby", def: "off", internal: true, report: true, desc: "Every node takes writes."},
+	{name: "integer_datetimes", def: "on", internal: true, report: true, desc: "Timestamps are 64-bit integers."},
+	{name: "IntervalStyle", def: "postgres", only: []string{"postgres", "iso_8601"}, report: true, desc: "Display format of intervals."},
 	{name: "is_superuser", kind: kindBool, def: "off", internal: true, report: true, desc: "Whether the current user is a superuser."},
-	{name: "jit", kind: kindBool, def: "off", desc: "Accepted; there is no JIT compiler."},
+	{name: "jit", def: "off", desc: "Accepted; there is no JIT compiler."},
 	{name: "lc_collate", def: "C", internal: true, desc: "Collation order."},
 	{name: "lc_ctype", def: "C.UTF-8", internal: true, desc: "Character classes."},
-	{name: "lc_messages", def: "C", desc: "Language of messages."},
-	{name: "lc_monetary", def: "C", desc: "Accepted."},
-	{name: "lc_numeric", def: "C", desc: "Accepted."},
-	{name: "lc_time", def: "C", desc: "Accepted."},
-	{name: "lock_timeout", kind: kindMillis, def: "0", max: math.MaxInt32, desc: "Longest wait for a lock; 0 is none."},
-	{name: "maintenance_work_mem", kind: kindMemory, def: "65536", min: 1024, max: math.MaxInt32, desc: "Accepted."},
-	{name: "max_connections", kind: kindInt, def: "1000", internal: true, desc: "Connections a node takes."},
-	{name: "max_identifier_length", kind: kindInt, def: "63", internal: true, desc: "Bytes in an identifier."},
-	{name: "max_index_keys", kind: kindInt, def: "32", internal: true, desc: "Columns in an index key."},
-	{name: "max_parallel_workers_per_gather", kind: kindInt, def: "2", max: 1024, desc: "Accepted."},
+	{name: "lc_messages", def: "C", desc: "Accepted; messages are in English."},
+	{name: "lc_monetary", def: "C", desc: "Locale of currency symbols: C."},
+	{name: "lc_numeric", def: "C", desc: "Locale of numbers: C or en_US."},
+	{name: "lc_time", def: "C", desc: "Locale of the names of days and months: C or en_US."},
+	{name: "lock_timeout", def: "0", desc: "Longest wait for a lock; 0 is none."},
+	{name: "max_connections", def: "1000", internal: true, desc: "Connections a node takes."},
 	{name: "password_encryption", def: "scram-sha-256", fixed: true, desc: "How passwords are stored."},
-	{name: "quote_all_identifiers", kind: kindBool, def: "off", desc: "Accepted."},
+	{name: "quote_all_identifiers", def: "off", fixed: true, desc: "Identifiers are quoted only where they need it."},
 	{name: "role", def: "none", desc: "Current role."},
-	{name: "row_security", kind: kindBool, def: "on", desc: "Accepted; there are no row security policies."},
 	{name: "search_path", def: `"$user", public`, desc: "Schemas that unqualified names are looked up in."},
-	{name: "seed", def: "0", desc: "Seed of random()."},
+	{name: "seed", def: "0", desc: "Seed of random(); it cannot be set."},
 	{name: "server_encoding", def: "UTF8", internal: true, report: true, desc: "The database's encoding."},
 	{name: "server_version", def: ServerVersion, internal: true, report: true, desc: "PostgreSQL version whose dialect is spoken."},
-	{name: "server_version_num", kind: kindInt, def: ServerVersionNum, internal: true, desc: "The same as a number."},
+	{name: "server_version_num", def: ServerVersionNum, internal: true, desc: "The same as a number."},
 	{name: "session_authorization", report: true, internal: true, desc: "The session's user."},
-	{name: "ssl", kind: kindBool, def: "off", internal: true, desc: "Whether the SQL port offers TLS."},
-	{name: "standard_conforming_strings", kind: kindBool, def: "on", fixed: true, report: true, desc: "Backslashes are literal in '...'."},
-	{name: "statement_timeout", kind: kindMillis, def: "0", max: math.MaxInt32, desc: "Longest run time of a statement; 0 is none."},
-	{name: "synchronize_seqscans", kind: kindBool, def: "on", desc: "Accepted."},
-	{name: "synchronous_commit", kind: kindEnum, def: "on", enum: []string{"on", "remote_apply", "remote_write", "local", "off"}, desc: "Accepted: every commit is durable on a quorum."},
-	{name: "tcp_keepalives_idle", kind: kindInt, def: "0", max: math.MaxInt32, desc: "Accepted."},
-	{name: "tcp_keepalives_interval", kind: kindInt, def: "0", max: math.MaxInt32, desc: "Accepted."},
+	{name: "session_replication_role", def: "origin", only: []string{"origin", "local"}, desc: "Triggers and foreign keys always act."},
+	{name: "ssl", def: "off", internal: true, desc: "Whether the SQL port offers TLS."},
+	{name: "ssl_renegotiation_limit", kind: kindInt, def: "0", desc: "Accepted for old drivers."},
+	{name: "standard_conforming_strings", def: "on", fixed: true, report: true, desc: "Backslashes are literal in '...'."},
+	{name: "statement_timeout", def: "0", desc: "Longest run time of a statement; 0 is none."},
+	{name: "synchronous_commit", def: "on", desc: "Accepted: every commit is durable on a quorum."},
 	{name: "TimeZone", def: "UTC", report: true, desc: "Time zone of timestamps with time zone."},
 	{name: "timezone_abbreviations", def: "Default", fixed: true, desc: "Accepted."},
-	{name: "transaction_deferrable", kind: kindBool, def: "off", desc: "Deferrable status of this transaction."},
-	{name: "transaction_isolation", kind: kindEnum, def: "read committed", enum: isolationNames, desc: "Isolation level of this transaction."},
-	{name: "transaction_read_only", kind: kindBool, def: "off", desc: "Whether this transaction may write."},
-	{name: "work_mem", kind: kindMemory, def: "65536", min: 64, max: math.MaxInt32, desc: "Accepted; --query-memory is the limit."},
-	{name: "xmloption", def: "content", desc: "Accepted for pg_dump."},
+	{name: "transaction_deferrable", def: "off", desc: "Deferrable status of this transaction."},
+	{name: "transaction_isolation", def: "read committed", desc: "Isolation level of this transaction."},
+	{name: "transaction_read_only", def: "off", desc: "Whether this transaction may write."},
+	{name: "transform_null_equals", def: "off", fixed: true, desc: "x = NULL is null."},
+	{name: "work_mem", def: "65536", desc: "Accepted; --query-memory is the limit."},
 }
 
 // ServerVersion is the PostgreSQL release whose dialect and catalogs Atoll follows.
@@ -121,8 +118,6 @@ const (
 	ServerVersion    = "15.0"
 	ServerVersionNum = "150000"
 )
-
-var isolationNames = []string{"serializable", "repeatable read", "read committed", "read uncommitted"}
 
 var settingIndex = func() map[string]*setting {
 	m := map[string]*setting{}
@@ -135,6 +130,7 @@ var settingIndex = func() map[string]*setting {
 // settings are one session's parameters: what was set over the defaults.
 type settings struct {
 	defaults map[string]string // set at connect: RESET goes back to them
+	sources  map[string]string // of defaults, as in pg_settings
 	custom   map[string]bool   // parameters like app.user that were ever set: empty, no longer unknown
 	held     int64             // charged for what was set
 	*assigned
@@ -147,7 +143,22 @@ type assigned struct {
 }
 
 func newSettings() *settings {
-	return &settings{defaults: map[string]string{}, custom: map[string]bool{}, assigned: &assigned{}}
+	return &settings{defaults: map[string]string{}, sources: map[string]string{}, custom: map[string]bool{}, assigned: &assigned{}}
+}
+
+// setDefault gives a parameter the value that the session begins with.
+func (s *settings) setDefault(name, value, source string) {
+	name = strings.ToLower(name)
+	s.defaults[name], s.sources[name] = value, source
+}
+
+// source says where a parameter's value comes from; empty: it is the built-in one.
+func (s *settings) source(name string) string {
+	name = strings.ToLower(name)
+	if _, set := s.values[name]; set {
+		return "session"
+	}
+	return s.sources[name]
 }
 
 // assign gives a parameter a value (nil: its default), until the block's end if local is true.
@@ -272,6 +283,10 @@ func normalize(name, value string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	if d.only != nil && !slices.Contains(d.only, v) {
+		return "", pgerror.New(pgerrcode.FeatureNotSupported, "parameter %q cannot be set to %q", d.name, value).
+			WithHint("Supported values: %s.", strings.Join(d.only, ", "))
+	}
 	if d.fixed && !strings.EqualFold(v, d.def) {
 		return "", pgerror.New(pgerrcode.FeatureNotSupported, "parameter %q cannot be set to %q: only %q is supported", d.name, value, d.def)
 	}
@@ -279,112 +294,7 @@ func normalize(name, value string) (string, error) {
 }
 
 func unknownSetting(name string) error {
-	err := pgerror.New(pgerrcode.UndefinedObject, "unrecognized configuration parameter %q", name)
-	if isPostgresSetting(name) {
-		return err.WithDetail("PostgreSQL has this parameter, but Atoll does not support it.").
-			WithHint("Leave it out. SHOW ALL lists the supported parameters.")
-	}
-	return err
-}
-
-func (d *setting) parse(value string) (string, error) {
-	switch d.kind {
-	case kindBool:
-		return d.parseBool(value)
-	case kindInt:
-		return d.parseInt(value)
-	case kindMillis:
-		return d.parseUnits(value, timeUnits)
-	case kindMemory:
-		return d.parseUnits(value, memoryUnits)
-	case kindEnum:
-		for _, e := range d.enum {
-			if strings.EqualFold(e, value) {
-				return e, nil
-			}
-		}
-		return "", d.invalid(value).WithHint("Available values: %s.", strings.Join(d.enum, ", "))
-	}
-	return d.parseString(value)
-}
-
-func (d *setting) invalid(value string) *pgerror.Error {
-	return pgerror.New(pgerrcode.InvalidParameterValue, "invalid value for parameter %q: %q", d.name, value)
-}
-
-func (d *setting) parseBool(value string) (string, error) {
-	switch v := strings.ToLower(value); v {
-	case "on", "true", "yes", "1", "t", "y", "tru", "tr", "ye":
-		return "on", nil
-	case "off", "false", "no", "0", "f", "n", "of", "fals", "fal", "fa":
-		return "off", nil
-	}
-	return "", pgerror.New(pgerrcode.InvalidParameterValue, "parameter %q requires a Boolean value", d.name)
-}
-
-func (d *setting) parseInt(value string) (string, error) {
-	n, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64)
-	if err != nil {
-		return "", d.invalid(value)
-	}
-	return d.inRange(n, "")
-}
-
-// inRange checks a number; suffix names its unit in the error.
-func (d *setting) inRange(n int64, suffix string) (string, error) {
-	if n < d.min || (d.max > 0 && n > d.max) {
-		return "", pgerror.New(pgerrcode.InvalidParameterValue, "%d%s is outside the valid range for parameter %q (%d .. %d)", n, suffix, d.name, d.min, d.max)
-	}
-	return strconv.FormatInt(n, 10), nil
-}
-
-// units are what a setting's value may end with: the largest first, as SHOW prints it.
-type units struct {
-	of   []unit
-	base string // that of a bare number
-	hint string
-}
-
-type unit struct {
-	name string
-	size float64
-}
-
-var (
-	timeUnits = units{of: []unit{{"d", 86_400_000}, {"h", 3_600_000}, {"min", 60_000}, {"s", 1000}, {"ms", 1}, {"us", 0.001}},
-		base: "ms", hint: `Valid units for this parameter are "us", "ms", "s", "min", "h", and "d".`}
-	memoryUnits = units{of: []unit{{"TB", 1 << 30}, {"GB", 1 << 20}, {"MB", 1 << 10}, {"kB", 1}, {"B", 1.0 / 1024}},
-		base: "kB", hint: `Valid units for this parameter are "B", "kB", "MB", "GB", and "TB".`}
-)
-
-// parseUnits reads a number with one of PostgreSQL's units.
-func (d *setting) parseUnits(value string, u units) (string, error) {
-	v := strings.TrimSpace(value)
-	digits := len(v)
-	for i, c := range v {
-		if (c < '0' || c > '9') && c != '.' && c != '-' {
-			digits = i
-			break
-		}
-	}
-	f, err := strconv.ParseFloat(v[:digits], 64)
-	if err != nil {
-		return "", d.invalid(value)
-	}
-	scale, name := 0.0, strings.TrimSpace(v[digits:])
-	for _, one := range u.of {
-		if name == one.name || name == "" && one.size == 1 {
-			scale = one.size
-		}
-	}
-	if scale == 0 {
-		return "", d.invalid(value).WithHint("%s", u.hint)
-	}
-	n := math.RoundToEven(f * scale)
-	if n < math.MinInt32 || n > math.MaxInt32 {
-		return "", d.invalid(value).WithHint("Value exceeds integer range.")
-	}
-	return d.inRange(int64(n), " "+u.base)
+	return pgerror.New(pgerrcode.UndefinedObject, "unrecognized configuration parameter %q", name)
 }
 
 func (d *setting) parseString(value string) (string, error) {
@@ -405,6 +315,12 @@ func (d *setting) parseString(value string) (string, error) {
 			return "SQL_ASCII", nil
 		}
 		return "", pgerror.New(pgerrcode.FeatureNotSupported, "client_encoding %q is not supported", value).WithHint("Use UTF8.")
+	case "lc_monetary", "lc_numeric", "lc_time": // to_char knows one locale
+		if l, _, _ := strings.Cut(value, "."); l != "" && l != "C" && l != "POSIX" && (l != "en_US" || d.name == "lc_monetary") {
+			return "", pgerror.New(pgerrcode.FeatureNotSupported, "locale %q is not supported for parameter %q", value, d.name).WithHint("Use C.")
+		}
+	case "seed":
+		return "", pgerror.New(pgerrcode.FeatureNotSupported, "the seed of random() cannot be set")
 	case "DateStyle":
 		return parseDateStyle(value)
 	case "TimeZone":
@@ -442,22 +358,8 @@ func display(key, stored string) string {
 		_, name, _ := currentRole(stored)
 		return name
 	}
-	d, ok := settingIndex[key]
-	if !ok || d.kind != kindMillis && d.kind != kindMemory {
-		return stored
-	}
-	u := timeUnits
-	if d.kind == kindMemory {
-		u = memoryUnits
-	}
-	n, err := strconv.ParseInt(stored, 10, 64)
-	if err != nil || n == 0 {
-		return stored
-	}
-	for _, one := range u.of {
-		if size := int64(one.size); n%size == 0 {
-			return strconv.FormatInt(n/size, 10) + one.name
-		}
+	if d, ok := settingIndex[key]; ok && d.unit != "" {
+		return d.withUnit(stored)
 	}
 	return stored
 }
@@ -477,23 +379,12 @@ func (s *settings) names() []string {
 	return out
 }
 
-// unit is what a parameter's bare number counts; empty: nothing.
-func (d *setting) unit() string {
-	switch d.kind {
-	case kindMillis:
-		return "ms"
-	case kindMemory:
-		return "kB"
-	}
-	return ""
-}
-
 // describe fills in what pg_settings says of a parameter in any session.
 func (d *setting) describe(r *catalog.Setting) {
-	r.Type = [...]string{"string", "bool", "integer", "integer", "integer", "enum"}[d.kind]
-	r.Description, r.BootValue, r.Unit, r.Enum = d.desc, d.def, d.unit(), d.enum
-	if d.max > 0 {
-		r.Min, r.Max = strconv.FormatInt(d.min, 10), strconv.FormatInt(d.max, 10)
+	r.Type, r.Context, r.Category = kindNames[d.kind], d.context, d.category
+	r.Description, r.BootValue, r.Unit, r.Enum = d.desc, d.def, d.unit, d.enum
+	if d.kind == kindInt || d.kind == kindReal {
+		r.Min, r.Max = d.number(d.min), d.number(d.max)
 	}
 }
 

@@ -112,6 +112,9 @@ func (s *Session) reset(name string, local bool) error {
 		s.vars.assign(strings.ToLower(name), nil, local)
 		name = "role" // a session user's role does not outlast it
 	}
+	if err := s.maySet(name); err != nil {
+		return err
+	}
 	if _, err := normalize(name, s.defaultOf(name)); err != nil {
 		return err
 	}
@@ -246,6 +249,9 @@ func (s *Session) set(name, value string, local bool) error {
 	if isIdentity(name) {
 		return s.setRole(s.ctx, name, value, local)
 	}
+	if err := s.maySet(name); err != nil {
+		return err
+	}
 	v, err := normalize(name, value)
 	if err != nil {
 		return err
@@ -340,11 +346,8 @@ func (s *Session) applySettings() {
 	s.vars.defaults["is_superuser"] = map[bool]string{true: "on", false: "off"}[superuser]
 	s.path = s.vars.searchPath(s.user) // loadRole finds out whether the role has another name now
 	s.checkClient = s.vars.duration("client_connection_check_interval")
-	for i := range settingTable {
-		d := &settingTable[i]
-		if !d.report {
-			continue
-		}
+	for i := range reportedSettings {
+		d := &reportedSettings[i]
 		v, _ := s.vars.get(d.name)
 		if old, sent := s.reported[d.name]; !sent || old != v {
 			s.reported[d.name] = v

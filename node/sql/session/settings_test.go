@@ -71,6 +71,13 @@ func TestNormalizeRefuses(t *testing.T) {
 		{"TimeZone", "INTERVAL '1 day'", "22023"},
 		{"standard_conforming_strings", "off", "0A000"},
 		{"server_version", "9", "55P02"},
+		{"block_size", "8192", "55P02"},
+		{"array_nulls", "off", "0A000"},
+		{"transform_null_equals", "on", "0A000"},
+		{"quote_all_identifiers", "on", "0A000"},
+		{"IntervalStyle", "sql_standard", "0A000"},
+		{"lc_time", "de_DE.UTF-8", "0A000"},
+		{"seed", "0.5", "0A000"},
 	} {
 		_, err := normalize(tc.name, tc.in)
 		var pe *pgerror.Error
@@ -96,7 +103,7 @@ func TestRangeErrorNamesTheValue(t *testing.T) {
 // Every default must be a value that SET would take.
 func TestDefaultsAreValid(t *testing.T) {
 	for _, d := range settingTable {
-		if d.internal || d.def == "" {
+		if d.internal || d.def == "" || d.ofServer() || d.name == "seed" {
 			continue
 		}
 		got, err := normalize(d.name, d.def)
@@ -164,7 +171,7 @@ func TestSettingLists(t *testing.T) {
 		rows[r.Name] = r
 	}
 	require.Equal(t, "repeatable read", rows["transaction_isolation"].Value)
-	require.Equal(t, isolationNames, rows["transaction_isolation"].Enum)
+	require.Equal(t, []string{"serializable", "repeatable read", "read committed", "read uncommitted"}, rows["transaction_isolation"].Enum)
 	for name, want := range map[string][5]string{
 		"work_mem":           {"8192", "kB", "65536", "64", "2147483647"},
 		"deadlock_timeout":   {"1000", "ms", "1000", "1", "2147483647"},

@@ -12,19 +12,17 @@ import (
 	"github.com/atolldb/atoll/node/sql/pgerror"
 )
 
-// storedSettings makes settings that are stored with the cluster, the database and the role the
-// session's defaults; a later list wins. What this node does not know, or does not take any more, is
+// storedSettings makes settings that are stored with the cluster, the database or the role the
+// session's defaults; a later call wins. What this node does not know, or does not take any more, is
 // left out: it must not keep anybody from connecting.
-func (s *Session) storedSettings(lists ...[]string) {
-	for _, list := range lists {
-		for _, entry := range list {
-			name, value, _ := strings.Cut(entry, "=")
-			if isIdentity(name) {
-				continue
-			}
-			if v, err := normalize(name, value); err == nil {
-				s.vars.defaults[strings.ToLower(name)] = v
-			}
+func (s *Session) storedSettings(source string, list []string) {
+	for _, entry := range list {
+		name, value, _ := strings.Cut(entry, "=")
+		if isIdentity(name) {
+			continue
+		}
+		if v, err := normalize(name, value); err == nil {
+			s.vars.setDefault(name, v, source)
 		}
 	}
 }
@@ -64,6 +62,13 @@ func (s *Session) alterSystem(ctx context.Context, st *ast.VariableSetStmt) erro
 	}
 	if isIdentity(st.Name) && st.Kind == ast.VariableSetKind_VAR_SET_VALUE {
 		return pgerror.New(pgerrcode.CantChangeRuntimeParam, "parameter %q cannot be changed", st.Name)
+	}
+	if err := mayChange(st.Name, byOperator, true); err != nil && st.Kind == ast.VariableSetKind_VAR_SET_VALUE {
+		return err
+	}
+	st, err := s.plainSet(st)
+	if err != nil {
+		return err
 	}
 	return s.catalogView().ChangeClusterSettings(ctx, func(list []string) ([]string, error) {
 		return changeStoredSettings(list, st)

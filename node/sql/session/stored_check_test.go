@@ -25,7 +25,7 @@ func TestChangeStoredSettings(t *testing.T) {
 	for _, c := range []struct{ clause, code, detail string }{
 		{"SET nonsense = 2", "42704", ""},
 		{`SET "lock_timeout=a.b" = 2`, "42704", ""},
-		{"SET log_statement = 'all'", "42704", "PostgreSQL has this parameter, but Atoll does not support it."},
+		{"SET log_statement = 'some'", "22023", ""},
 		{"SET DateStyle = German", "0A000", ""},
 		{"SET TIME ZONE INTERVAL '2 hours'", "0A000", ""},
 	} {

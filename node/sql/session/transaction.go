@@ -241,8 +241,10 @@ func (s *Session) transactionStmt(ctx context.Context, whole *parser.Statement, 
 		return s.releaseStmt(st.SavepointName)
 	case ast.TransactionStmtKind_TRANS_STMT_ROLLBACK_TO:
 		return s.rollbackToStmt(ctx, st.SavepointName)
+	case ast.TransactionStmtKind_TRANS_STMT_PREPARE:
+		return s.prepareTransaction()
 	}
-	return "", pgerror.New(pgerrcode.FeatureNotSupported, "two-phase commit (PREPARE TRANSACTION) is not supported")
+	return "", s.finishPrepared(st)
 }
 
 func (s *Session) beginStmt(ctx context.Context, whole *parser.Statement, st *ast.TransactionStmt) (string, error) {

@@ -347,6 +347,7 @@ const (
 	SubLinkType_EXPR_SUBLINK                     = pg.SubLinkType_EXPR_SUBLINK
 	TransactionStmtKind_TRANS_STMT_BEGIN         = pg.TransactionStmtKind_TRANS_STMT_BEGIN
 	TransactionStmtKind_TRANS_STMT_COMMIT        = pg.TransactionStmtKind_TRANS_STMT_COMMIT
+	TransactionStmtKind_TRANS_STMT_PREPARE       = pg.TransactionStmtKind_TRANS_STMT_PREPARE
 	TransactionStmtKind_TRANS_STMT_RELEASE       = pg.TransactionStmtKind_TRANS_STMT_RELEASE
 	TransactionStmtKind_TRANS_STMT_ROLLBACK      = pg.TransactionStmtKind_TRANS_STMT_ROLLBACK
 	TransactionStmtKind_TRANS_STMT_ROLLBACK_TO   = pg.TransactionStmtKind_TRANS_STMT_ROLLBACK_TO
