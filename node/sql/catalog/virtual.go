@@ -30,6 +30,8 @@ type VirtualQuery struct {
 	Rights *Collection
 	// Settings lists the session's settings for pg_settings; nil: none.
 	Settings func() []Setting
+	// Cursors lists the session's cursors for pg_cursors; nil: none.
+	Cursors func() []Cursor
 	// Sessions lists the cluster's sessions for pg_stat_activity and pg_locks; nil: none.
 	Sessions func(context.Context) []SessionInfo
 	// AdvisoryLocks lists the cluster's advisory locks for pg_locks; nil: none.
@@ -52,6 +54,13 @@ type Setting struct {
 	Type                                     string // bool, enum, integer, real, string
 	Min, Max, BootValue, ResetValue, Source  string
 	Enum                                     []string
+}
+
+// Cursor is a row of pg_cursors.
+type Cursor struct {
+	Name, Statement string
+	Hold, Scroll    bool
+	Declared        time.Time
 }
 
 // SessionInfo is a row of pg_stat_activity.

@@ -23,6 +23,8 @@ func init() {
 		"pg_group": pgGroup, "pg_auth_members": pgAuthMembers, "pg_settings": pgSettings, "pg_description": pgDescription,
 		"pg_shdescription": pgShdescription, "pg_depend": pgDepend, "pg_extension": pgExtension, "pg_init_privs": pgInitPrivs, "pg_tables": pgTables, "pg_indexes": pgIndexes,
 		"pg_sequences": pgSequences, "pg_views": pgViews, "pg_stat_activity": pgStatActivity, "pg_locks": pgLocks,
+		"pg_cursors": pgCursors,
+
 		"pg_stat_all_tables": statTables(true), "pg_stat_user_tables": statTables(false),
 		"pg_statio_all_tables": statTables(true), "pg_statio_user_tables": statTables(false),
 		"pg_stat_database": pgStatDatabase, "pg_db_role_setting": pgDBRoleSetting,

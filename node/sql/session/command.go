@@ -9,6 +9,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // command is a statement that is not planned: it changes the session, the transaction
@@ -20,6 +21,10 @@ type command struct {
 	describe func() []frontend.Column
 	// run returns the command tag. out is for those with columns.
 	run func(ctx context.Context, out frontend.RowWriter) (tag string, err error)
+	// query is the part that may have parameters. params are their types, and args their values in this run.
+	query  *parser.Statement
+	params []types.OID
+	args   []types.Datum
 	// copy is set instead of run for COPY.
 	copy *copyStatement
 	// block: it controls the transaction block itself and runs also in a failed one.
@@ -66,7 +71,7 @@ func (s *Session) command(st *parser.Statement) *command {
 	case *ast.Node_DeallocateStmt:
 		return noRows(func(context.Context) (string, error) { return s.deallocate(n.DeallocateStmt) })
 	case *ast.Node_DeclareCursorStmt:
-		return noRows(func(ctx context.Context) (string, error) { return s.declare(ctx, st, n.DeclareCursorStmt) })
+		return s.declareCommand(st, n.DeclareCursorStmt)
 	case *ast.Node_FetchStmt:
 		return s.fetchCommand(n.FetchStmt)
 	case *ast.Node_ClosePortalStmt:

@@ -3,10 +3,12 @@ package session
 import (
 	"context"
 	"fmt"
-	"math"
+	"strings"
+	"time"
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -14,14 +16,21 @@ import (
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// cursor is a cursor of DECLARE. It reads forward only.
+// cursor is a cursor of DECLARE.
 type cursor struct {
 	p    *prepared
 	run  *runningPlan // nil once its rows are held
-	done bool
+	done bool         // the plan has no more rows
+	// read is how many rows the plan has given. at is the current one: 0 before the first, read+1 after the last.
+	read, at int64
+	// scroll: it may go backward, and keeps all its rows in held.
+	scroll bool
 	// hold: it outlives its transaction, whose commit puts its remaining rows into held.
 	hold bool
 	held *heldRows
+	// text and declared are for pg_cursors.
+	text     string
+	declared time.Time
 	// kept: that transaction has committed.
 	kept bool
 	// err is what a FETCH failed with; a rollback to a savepoint does not mend it.
@@ -36,22 +45,63 @@ const maxCursors = 1000
 
 // Bits of DeclareCursorStmt.Options (PostgreSQL's parsenodes.h).
 const (
-	cursorScroll = 1 << 1
-	cursorHold   = 1 << 5
+	cursorBinary   = 1 << 0
+	cursorScroll   = 1 << 1
+	cursorNoScroll = 1 << 2
+	cursorHold     = 1 << 5
 )
 
-func (s *Session) declare(ctx context.Context, st *parser.Statement, n *ast.DeclareCursorStmt) (string, error) {
-	if n.Options&cursorScroll != 0 {
-		return "", pgerror.New(pgerrcode.FeatureNotSupported, "SCROLL cursors are not supported").WithHint("Cursors read forward.")
+// checkCursorOptions refuses options that contradict each other or the query.
+func checkCursorOptions(n *ast.DeclareCursorStmt) error {
+	locks := n.Query.GetSelectStmt().GetLockingClause()
+	readOnly := func(form, kind string) error {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "%s ... %s is not supported", form, lockWords(locks[0].GetLockingClause().GetStrength())).
+			WithDetail("%s cursors must be READ ONLY.", kind)
+	}
+	switch {
+	case n.Options&cursorScroll != 0 && n.Options&cursorNoScroll != 0:
+		return pgerror.New(pgerrcode.InvalidCursorDefinition, "cannot specify both SCROLL and NO SCROLL")
+	case n.Options&cursorHold != 0 && len(locks) > 0:
+		return readOnly("DECLARE CURSOR WITH HOLD", "Holdable")
+	case n.Options&cursorScroll != 0 && len(locks) > 0:
+		return readOnly("DECLARE SCROLL CURSOR", "Scrollable")
+	case n.Options&cursorBinary != 0:
+		return pgerror.New(pgerrcode.FeatureNotSupported, "BINARY cursors are not supported").
+			WithHint("Ask for binary results when you bind the FETCH.")
+	}
+	return nil
+}
+
+// declareCommand runs DECLARE. Its parameters are those of its query.
+func (s *Session) declareCommand(st *parser.Statement, n *ast.DeclareCursorStmt) *command {
+	c := &command{query: st.WithNode(n.Query)}
+	c.run = func(ctx context.Context, _ frontend.RowWriter) (string, error) {
+		return s.declare(ctx, st, n, c.params, c.args)
+	}
+	return c
+}
+
+// findParams plans a command's query to learn the types of the parameters. given are those that the client fixed.
+func (s *Session) findParams(ctx context.Context, c *command, given []types.OID) error {
+	if c.query == nil || given == nil || len(given) == 0 && !strings.Contains(c.query.Text(), "$") {
+		return nil
+	}
+	p, err := s.prepare(ctx, c.query, given)
+	if err == nil {
+		c.params = p.ParamTypes()
+	}
+	return err
+}
+
+func (s *Session) declare(ctx context.Context, st *parser.Statement, n *ast.DeclareCursorStmt, params []types.OID, args []types.Datum) (string, error) {
+	if err := checkCursorOptions(n); err != nil {
+		return "", err
 	}
 	hold := n.Options&cursorHold != 0
 	if !hold {
 		if err := s.needBlock("DECLARE CURSOR"); err != nil {
 			return "", err
 		}
-	} else if l := n.Query.GetSelectStmt().GetLockingClause(); len(l) > 0 {
-		return "", pgerror.New(pgerrcode.FeatureNotSupported, "DECLARE CURSOR WITH HOLD ... %s is not supported", lockWords(l[0].GetLockingClause().GetStrength())).
-			WithDetail("Holdable cursors must be READ ONLY.")
 	}
 	if _, exists := s.cursors[n.Portalname]; exists {
 		return "", pgerror.New(pgerrcode.DuplicateCursor, "cursor %q already exists", n.Portalname)
@@ -59,7 +109,7 @@ func (s *Session) declare(ctx context.Context, st *parser.Statement, n *ast.Decl
 	if len(s.cursors) >= maxCursors {
 		return "", pgerror.New(pgerrcode.ProgramLimitExceeded, "this session holds %d cursors, the limit", maxCursors)
 	}
-	p, err := s.prepareCharged(ctx, st.WithNode(n.Query), nil, true)
+	p, err := s.prepareCharged(ctx, st.WithNode(n.Query), params, true)
 	if err != nil {
 		return "", err
 	}
@@ -74,6 +124,14 @@ func (s *Session) declare(ctx context.Context, st *parser.Statement, n *ast.Decl
 	if len(p.plan.Written) > 0 {
 		return "", pgerror.New(pgerrcode.FeatureNotSupported, "DECLARE CURSOR must not contain data-modifying statements in WITH")
 	}
+	var size int64 // the cursor keeps its arguments
+	for _, a := range args {
+		size += int64(a.Size())
+	}
+	if err := s.holds.Grow(size); err != nil {
+		return "", err
+	}
+	p.charged += size
 	// Its rows are those of now, whatever the block's later statements do and see.
 	if err := s.startStatement(ctx, false); err != nil {
 		return "", err
@@ -82,12 +140,16 @@ func (s *Session) declare(ctx context.Context, st *parser.Statement, n *ast.Decl
 		return "", err
 	}
 	// The cursor outlives this statement; the session's context bounds it.
-	ex, err := s.open(s.ctx, p, nil, false)
+	ex, err := s.open(s.ctx, p, args, false)
 	if err != nil {
 		return "", err
 	}
 	ex.park()
-	s.cursors[n.Portalname] = &cursor{p: p, run: ex, hold: hold, depth: len(s.tx.savepoints)}
+	c := &cursor{p: p, run: ex, scroll: n.Options&cursorScroll != 0, hold: hold, depth: len(s.tx.savepoints), text: st.Text(), declared: time.Now()}
+	if c.scroll {
+		c.held = s.newHeldRows(len(p.Columns()))
+	}
+	s.cursors[n.Portalname] = c
 	return "DECLARE CURSOR", nil
 }
 
@@ -117,19 +179,8 @@ func (s *Session) fetchCommand(n *ast.FetchStmt) *command {
 		if !ok {
 			return "", pgerror.New(pgerrcode.InvalidCursorName, "cursor %q does not exist", n.Portalname)
 		}
-		limit := n.HowMany
-		if n.Direction != ast.FetchDirection_FETCH_FORWARD || limit < 0 {
-			return "", pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "cursor can only scan forward").
-				WithHint("Declare it with SCROLL option to enable backward scan.")
-		}
-		if limit == math.MaxInt64 {
-			limit = 0
-		} else if limit == 0 {
-			return tagOf(n, 0), nil
-		}
-		sink := out
 		if n.Ismove {
-			sink = discardRows{}
+			out = nil
 		}
 		if cur.err != nil {
 			return "", pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "portal %q cannot be run", n.Portalname)
@@ -139,7 +190,8 @@ func (s *Session) fetchCommand(n *ast.FetchStmt) *command {
 		}
 		// Names of objects, as regclass prints them, are read again: the statement before this one has ended.
 		s.statementEnv(ctx)
-		count, err := cur.fetch(ctx, sink, limit)
+		count, err := cur.fetch(ctx, n.Direction, n.HowMany, out)
+		cur.err = err
 		return tagOf(n, count), err
 	}
 	return c
@@ -150,20 +202,6 @@ func tagOf(n *ast.FetchStmt, count int64) string {
 		return fmt.Sprintf("MOVE %d", count)
 	}
 	return fmt.Sprintf("FETCH %d", count)
-}
-
-// fetch sends at most limit rows (0: all).
-func (c *cursor) fetch(ctx context.Context, out frontend.RowWriter, limit int64) (int64, error) {
-	if c.done {
-		return 0, nil
-	}
-	rows := c.run.send
-	if c.held != nil {
-		rows = c.held.fetch
-	}
-	n, more, err := rows(ctx, out, limit)
-	c.done, c.err = !more, err
-	return n, err
 }
 
 func (c *cursor) close() {
@@ -182,22 +220,17 @@ func (c *cursor) close() {
 // failed ends with it.
 func (s *Session) holdCursors(ctx context.Context) error {
 	for _, c := range s.cursors {
-		if !c.hold || c.held != nil || c.err != nil {
+		if !c.hold || c.run == nil || c.err != nil {
 			continue
 		}
-		rows := s.newHeldRows(len(c.p.Columns()))
-		if !c.done {
-			if _, _, err := c.run.send(ctx, rows, 0); err != nil {
-				rows.close()
-				return err
-			}
+		if c.held == nil {
+			c.held = s.newHeldRows(len(c.p.Columns()))
 		}
-		if err := rows.finish(); err != nil {
-			rows.close()
-			return err
+		if _, c.err = c.readOn(ctx, allRows, nil); c.err != nil {
+			return c.err
 		}
 		c.run.close()
-		c.run, c.held = nil, rows
+		c.run = nil
 	}
 	return nil
 }
@@ -227,7 +260,7 @@ func (s *Session) closeCursors() {
 // endCursors closes the block's cursors at its end; a commit keeps those WITH HOLD.
 func (s *Session) endCursors(committed bool) {
 	for _, c := range s.cursors {
-		c.kept = c.kept || committed && c.held != nil
+		c.kept = c.kept || committed && c.run == nil
 	}
 	s.closeCursorsAbove(-1)
 }
@@ -242,9 +275,10 @@ func (s *Session) closeCursorsAbove(depth int) {
 	}
 }
 
-// discardRows drops rows: MOVE counts them only.
-type discardRows struct{}
-
-func (discardRows) WriteRow([]types.Datum) error { return nil }
-func (discardRows) Retract() bool                { return true }
-func (discardRows) BeforeLeaving(func() error)   {}
+// cursorRows lists pg_cursors.
+func (s *Session) cursorRows() (out []catalog.Cursor) {
+	for name, c := range s.cursors {
+		out = append(out, catalog.Cursor{Name: name, Statement: c.text, Hold: c.hold, Scroll: c.scroll, Declared: c.declared})
+	}
+	return out
+}

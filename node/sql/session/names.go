@@ -75,7 +75,7 @@ func virtualRows(q *catalog.VirtualQuery) exec.VirtualRows {
 func (s *Session) virtualQuery() *catalog.VirtualQuery {
 	return &catalog.VirtualQuery{
 		Catalog: s.catalogView(), Rights: s.rights(), Path: s.catalogPath(), User: s.roleID, Cluster: s.eng.cfg.Cluster, ClusterVersion: s.eng.cfg.ClusterVersion,
-		Settings: s.settingRows, Sessions: s.eng.allSessions, AdvisoryLocks: s.eng.locks.List,
+		Settings: s.settingRows, Cursors: s.cursorRows, Sessions: s.eng.allSessions, AdvisoryLocks: s.eng.locks.List,
 	}
 }
 

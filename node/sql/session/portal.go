@@ -42,7 +42,7 @@ type prepared struct {
 // ParamTypes implements frontend.Prepared.
 func (p *prepared) ParamTypes() []types.OID {
 	if p.cmd != nil {
-		return nil
+		return p.cmd.params
 	}
 	return p.plan.ParamTypes
 }
@@ -261,6 +261,8 @@ func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64
 			commitAfter = true // the first of a pipeline is committed at once
 		}
 		if cmd != nil && !cmd.catalog {
+			cmd.args = pt.args
+			defer func() { cmd.args = nil }()
 			if err = pt.told(); err == nil {
 				tag, err = cmd.run(ctx, out)
 			}

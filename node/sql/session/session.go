@@ -212,7 +212,7 @@ func (s *Session) prepare(ctx context.Context, st *parser.Statement, paramTypes 
 	p := &prepared{s: s, st: st, paramTypes: paramTypes}
 	if cmd := s.command(st); cmd != nil {
 		p.cmd = cmd
-		return p, nil
+		return p, s.findParams(ctx, cmd, paramTypes)
 	}
 	return p, s.lookUp(ctx, st, p.replan)
 }

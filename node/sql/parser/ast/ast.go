@@ -57,6 +57,7 @@ type (
 	DropdbStmt                      = pg.DropdbStmt
 	ExecuteStmt                     = pg.ExecuteStmt
 	ExplainStmt                     = pg.ExplainStmt
+	FetchDirection                  = pg.FetchDirection
 	FetchStmt                       = pg.FetchStmt
 	Float                           = pg.Float
 	FuncCall                        = pg.FuncCall
@@ -277,7 +278,10 @@ const (
 	DiscardMode_DISCARD_PLANS                    = pg.DiscardMode_DISCARD_PLANS
 	DiscardMode_DISCARD_SEQUENCES                = pg.DiscardMode_DISCARD_SEQUENCES
 	DropBehavior_DROP_CASCADE                    = pg.DropBehavior_DROP_CASCADE
+	FetchDirection_FETCH_ABSOLUTE                = pg.FetchDirection_FETCH_ABSOLUTE
+	FetchDirection_FETCH_BACKWARD                = pg.FetchDirection_FETCH_BACKWARD
 	FetchDirection_FETCH_FORWARD                 = pg.FetchDirection_FETCH_FORWARD
+	FetchDirection_FETCH_RELATIVE                = pg.FetchDirection_FETCH_RELATIVE
 	GrantTargetType_ACL_TARGET_ALL_IN_SCHEMA     = pg.GrantTargetType_ACL_TARGET_ALL_IN_SCHEMA
 	GrantTargetType_ACL_TARGET_DEFAULTS          = pg.GrantTargetType_ACL_TARGET_DEFAULTS
 	GroupingSetKind_GROUPING_SET_EMPTY           = pg.GroupingSetKind_GROUPING_SET_EMPTY
