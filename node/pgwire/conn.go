@@ -51,6 +51,7 @@ type conn struct {
 	portals    map[string]*portalEntry
 	deferred   *deferredExecute   // an Execute that waits to see whether Sync follows
 	idleArmed  bool               // a read deadline is set
+	resting    bool               // the client was told that no transaction is open, and has sent nothing since
 	skipToSync bool               // after an error in the extended protocol
 	stmt       frontend.Statement // the one in hand, for the log
 	flushes    uint64             // how often output left
@@ -60,6 +61,7 @@ type conn struct {
 	noticed atomic.Bool                   // notices is not empty
 	leaving atomic.Pointer[pgerror.Error] // why the connection ends, unless its client says so
 	watch   hangUpWatch
+	alarm   alarm
 	ctx     context.Context
 	stop    context.CancelFunc
 }
@@ -263,7 +265,7 @@ func (c *conn) open(msg *pgproto3.StartupMessage) error {
 	sess, err := c.srv.engine.Connect(c.ctx, frontend.ConnectParams{
 		User: user, Database: database, Settings: settings,
 		RemoteAddr: c.nc.RemoteAddr().String(), ProcessID: c.pid, Notify: c, Reserved: reserved, Terminate: c.shutdown, Interrupt: c.raw.interrupt, Sending: c.raw.sending,
-		Deallocate: c.deallocate, KeepPortals: c.keepPortals, Leave: c.leave,
+		Deallocate: c.deallocate, KeepPortals: c.keepPortals, Leave: c.leave, Wake: c.wake,
 	})
 	if err != nil {
 		c.srv.dismiss(c)
@@ -362,7 +364,11 @@ func (c *conn) flushIfLarge() error {
 }
 
 func (c *conn) ready() {
-	c.send(&pgproto3.ReadyForQuery{TxStatus: byte(c.sess.State().Txn)})
+	state := c.sess.State()
+	if c.resting = state.Txn == frontend.Idle; c.resting && state.Notifications != nil {
+		_ = c.sendNotifications(state.Notifications) // the next flush fails, too
+	}
+	c.send(&pgproto3.ReadyForQuery{TxStatus: byte(state.Txn)})
 }
 
 func (c *conn) sendError(e *pgerror.Error) {
@@ -417,7 +423,7 @@ func (c *conn) loop() error {
 	for {
 		state := c.sess.State()
 		c.limitIdle(state.IdleTimeout)
-		msg, err := c.in.receive(c.srv.cfg.MaxMessageBytes)
+		msg, err := c.receive(state)
 		if err != nil {
 			return c.receiveFault(err, state.IdleTimeout)
 		}

@@ -117,6 +117,8 @@ const (
 	MethodSQLStatus Method = 72
 	// MethodSQLGranted says that an advisory lock is granted. It needs clusterversion.SQLObjects.
 	MethodSQLGranted Method = 73
+	// MethodSQLNotified says that notifications were committed. It needs clusterversion.SQLObjects.
+	MethodSQLNotified Method = 74
 
 	// Recovery after the loss of quorums for good (package host): callable without an identity, by
 	// CallAddr; the caller needs a node's certificate all the same.

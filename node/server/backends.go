@@ -45,6 +45,10 @@ func serveBackends(n *host.Node, e *session.Engine, pg *pgwire.Server) {
 		}
 		return []byte{1}, nil
 	})
+	n.Net.Handle(rpc.MethodSQLNotified, func(context.Context, keys.NodeID, []byte) ([]byte, error) {
+		e.Notified()
+		return nil, nil
+	})
 	n.Net.Handle(rpc.MethodSQLGranted, func(_ context.Context, _ keys.NodeID, b []byte) ([]byte, error) {
 		claim, err := decodeGranted(b)
 		if err == nil {
@@ -78,6 +82,11 @@ func (b backends) Signal(ctx context.Context, pid int32, user string, terminate 
 // Granted implements session.Backends.
 func (b backends) Granted(node keys.NodeID, claim uint64) {
 	b.n.Net.Notify(node, rpc.Control, rpc.MethodSQLGranted, encodeGranted(claim))
+}
+
+// Notified implements session.Backends.
+func (b backends) Notified(node keys.NodeID) {
+	b.n.Net.Notify(node, rpc.Control, rpc.MethodSQLNotified, nil)
 }
 
 // cancel passes a client's cancel request on to the node that has the session. As in PostgreSQL, the

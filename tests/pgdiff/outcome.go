@@ -38,7 +38,7 @@ type Outcome struct {
 	Rows     []string
 	Tag      string
 	Err      *pgconn.PgError
-	Warnings []string
+	Warnings []string // and notifications
 	Status   byte // of the transaction: I, T or E
 }
 
@@ -70,6 +70,9 @@ func (s *Server) Reset(ctx context.Context) error {
 		if n.Severity == "WARNING" {
 			s.warnings = append(s.warnings, n.Code+": "+n.Message)
 		}
+	}
+	cfg.OnNotification = func(c *pgconn.PgConn, n *pgconn.Notification) {
+		s.warnings = append(s.warnings, fmt.Sprintf("notification on %s, own %t: %s", n.Channel, n.PID == c.PID(), n.Payload))
 	}
 	conn, err := pgconn.ConnectConfig(ctx, cfg)
 	if err != nil {

@@ -25,6 +25,8 @@ type EvalContext struct {
 	Sequences Sequences
 	Backends  Backends
 	Advisory  AdvisoryLocks
+
+	Notifications Notifications
 	// Memory is the statement's budget; nil: there is no limit.
 	Memory Memory
 	// Turn bounds how many statements compute at once; nil: nothing does.

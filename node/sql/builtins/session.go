@@ -110,6 +110,7 @@ func sessionFuncs(r *registry) {
 	sequenceFuncs(r)
 	advisoryFuncs(r)
 	hashFuncs(r)
+	notifyFuncs(r)
 }
 
 func withSequences(f func(ctx context.Context, q Sequences, a []types.Datum) (types.Datum, error)) Eval {

@@ -29,6 +29,8 @@ type ConnectParams struct {
 	Terminate func()
 	// Leave is Terminate with another reason, which the client is told.
 	Leave func(why *pgerror.Error)
+	// Wake says that State.Notifications has something to take. Any goroutine may call it.
+	Wake func()
 	// Interrupt lets a row or message that waits for a client that does not read return with
 	// context.Canceled. Only while a statement runs: what was to be sent leaves with what follows.
 	Interrupt func()
@@ -98,6 +100,21 @@ type State struct {
 	// Memory is what messages and the values in them are charged to; nil: nothing. It never changes, and
 	// is the session's, also with regard to concurrency.
 	Memory Memory
+	// Notifications wait for the client until it is between transactions; nil: the session has never listened.
+	Notifications Notifications
+}
+
+// Notifications is the queue of a session that listens.
+type Notifications interface {
+	Waiting() int
+	// Take removes the oldest one; ok is false if there is none.
+	Take() (n Notification, ok bool)
+}
+
+// Notification is a NotificationResponse.
+type Notification struct {
+	PID              int32 // of the session that sent it
+	Channel, Payload string
 }
 
 // Memory is a budget. Grow fails with SQLSTATE 53200 if n bytes are too many.

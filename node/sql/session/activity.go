@@ -26,6 +26,8 @@ type Backends interface {
 	Signal(ctx context.Context, pid int32, user string, terminate bool) (bool, error)
 	// Granted is Engine.Granted on another node. It does not block, and the message may be lost.
 	Granted(node keys.NodeID, claim uint64)
+	// Notified is the same for Engine.Notified.
+	Notified(node keys.NodeID)
 }
 
 // activity is what the session does, as others see it. It is never changed.

@@ -44,6 +44,7 @@ func (c *testCluster) Sessions(context.Context) ([]catalog.SessionInfo, []catalo
 	return nil, nil
 }
 func (c *testCluster) Signal(context.Context, int32, string, bool) (bool, error) { return false, nil }
+func (c *testCluster) Notified(keys.NodeID)                                      {}
 func (c *testCluster) Granted(keys.NodeID, uint64)                               {}
 
 func withCluster(t *testing.T, f func(*testing.T, *testCluster)) {
@@ -133,7 +134,7 @@ func (n *testNode) connect() *testClient {
 	n.c.pids++
 	s, err := n.engine.Connect(context.Background(), frontend.ConnectParams{
 		User: catalog.DefaultUser, Database: catalog.DefaultDatabase, Notify: c, ProcessID: frontend.ProcessID(int32(n.host.Identity.Node), n.c.pids),
-		KeepPortals: func(func(frontend.Portal) bool) {}, Leave: c.left.Store,
+		KeepPortals: func(func(frontend.Portal) bool) {}, Leave: c.left.Store, Wake: func() {},
 	})
 	require.NoError(c.t, err)
 	c.s = s.(*Session)

@@ -79,7 +79,17 @@ func (s *Session) command(st *parser.Statement) *command {
 	case *ast.Node_CopyStmt:
 		return &command{copy: &copyStatement{st: st, node: n.CopyStmt}}
 	case *ast.Node_UnlistenStmt:
-		return noRows(func(context.Context) (string, error) { return "UNLISTEN", nil }) // nothing is listened to
+		return noRows(func(context.Context) (string, error) {
+			return "UNLISTEN", s.addChannelStep(verbUnlisten, n.UnlistenStmt.Conditionname, "")
+		})
+	case *ast.Node_ListenStmt:
+		return noRows(func(context.Context) (string, error) {
+			return "LISTEN", s.addChannelStep(verbListen, n.ListenStmt.Conditionname, "")
+		})
+	case *ast.Node_NotifyStmt:
+		return noRows(func(context.Context) (string, error) {
+			return "NOTIFY", functions{s}.Notify(n.NotifyStmt.Conditionname, n.NotifyStmt.Payload)
+		})
 	case *ast.Node_ConstraintsSetStmt:
 		return noRows(func(ctx context.Context) (string, error) {
 			return "SET CONSTRAINTS", s.setConstraints(ctx, n.ConstraintsSetStmt)
@@ -91,8 +101,6 @@ func (s *Session) command(st *parser.Statement) *command {
 			defer s.opens(st)()
 			return "LOCK TABLE", s.lockTables(ctx, n.LockStmt)
 		}}
-	case *ast.Node_ListenStmt, *ast.Node_NotifyStmt:
-		return unsupported("LISTEN and NOTIFY are not supported")
 	case *ast.Node_DoStmt:
 		return unsupported("DO is not supported: there are no procedural languages")
 	case *ast.Node_AlterSystemStmt:

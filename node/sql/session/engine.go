@@ -22,6 +22,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/exec"
 	"github.com/atolldb/atoll/node/sql/frontend"
+	"github.com/atolldb/atoll/node/sql/notify"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/tempfile"
@@ -84,6 +85,7 @@ type Engine struct {
 	secret  atomic.Pointer[[]byte] // see loginSecret
 	memory  *exec.Memory           // of all statements
 	locks   *advisory.Manager
+	hub     *notify.Hub
 
 	mu       sync.Mutex
 	sessions map[*Session]struct{}
@@ -107,7 +109,7 @@ func NewEngine(cfg Config) (*Engine, error) {
 	e := &Engine{cfg: cfg, memory: exec.NewMemory("node", "--sql-memory", cfg.SQLMemory, nil), started: time.Now(), sessions: map[*Session]struct{}{}}
 	e.metrics.retries = prometheus.NewCounter(prometheus.CounterOpts{Name: "atoll_sql_statement_retries_total",
 		Help: "Statements run again inside the server after a conflict."})
-	e.locks = e.newAdvisoryLocks()
+	e.locks, e.hub = e.newAdvisoryLocks(), e.newHub()
 	if cfg.Backends != nil {
 		cfg.Catalog.KnowSessions(e.allSessions)
 	}
@@ -128,7 +130,10 @@ func NewEngine(cfg Config) (*Engine, error) {
 }
 
 // Close ends the engine's background work, and the sessions that depend on it.
-func (e *Engine) Close() { e.locks.Close() }
+func (e *Engine) Close() {
+	e.locks.Close()
+	e.hub.Close()
+}
 
 // connectTimeout bounds how long a client waits for its session when ranges do not answer.
 const connectTimeout = 20 * time.Second
@@ -142,6 +147,7 @@ func (e *Engine) Connect(ctx context.Context, p frontend.ConnectParams) (fronten
 		holds: holdings{budget: exec.NewMemory("session", "--query-memory", e.cfg.QueryMemory, e.memory)},
 	}
 	s.locks = e.locks.NewHolder(int32(p.ProcessID), p.Leave)
+	s.wake, s.leave = p.Wake, p.Leave
 	cctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	db, err := s.identify(cctx)

@@ -301,6 +301,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
 	settings, deferred := s.vars.assigned, s.tx.deferred.Savepoint()
 	s.locks.BeginStatement()
+	channelSteps := len(s.tx.channels.list)
 	start := s.statementSavepoint(pt.p.cmd)
 	if start != nil {
 		defer s.tx.kv.Release(start.token)
@@ -327,6 +328,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 		s.restoreSettings(settings) // those of set_config
 		s.tx.deferred.RollbackTo(deferred)
 		s.locks.Undo(ctx)
+		s.keepChannelSteps(channelSteps)
 		s.eng.metrics.retries.Inc()
 	}
 }

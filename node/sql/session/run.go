@@ -240,7 +240,7 @@ func (s *Session) execContext(ctx context.Context, args []types.Datum, commitsNe
 		Virtual: virtualRows(names.Query), NewRowID: s.eng.newRowID, NewChecks: s.newChecks, CommitsNext: commitsNext,
 		ReadCommitted: s.tx.isolation == kv.ReadCommitted, Snapshot: s.tx.kv.ReadTimestamp(),
 		Eval: &builtins.EvalContext{Ctx: ctx, Env: env, Statement: started, Session: functions{s}, Backends: functions{s},
-			Advisory: functions{s}, Catalog: names, Sequences: s.sequenceValues()},
+			Advisory: functions{s}, Notifications: functions{s}, Catalog: names, Sequences: s.sequenceValues()},
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/ddl"
 	"github.com/atolldb/atoll/node/sql/frontend"
+	"github.com/atolldb/atoll/node/sql/notify"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/pgcatalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -65,6 +66,10 @@ type Session struct {
 	locks   *advisory.Holder
 	lag     statementLag // of the last statement that read at the nearest replica
 
+	listener *notify.Listener // nil before the first LISTEN
+	wake     func()           // see frontend.ConnectParams, also for leave
+	leave    func(*pgerror.Error)
+
 	activity   atomic.Pointer[activity]           // for pg_stat_activity
 	kvActive   atomic.Pointer[txn.Txn]            // the block's transaction, for pg_locks
 	viewActive atomic.Pointer[catalog.Collection] // view, for sessions that wait for what it holds
@@ -97,6 +102,9 @@ func (s *Session) Parse(query string) ([]frontend.Statement, error) {
 // State implements frontend.Session.
 func (s *Session) State() frontend.State {
 	st := frontend.State{Txn: frontend.Idle, Env: s.env, CheckClient: s.checkClient, Memory: &s.holds}
+	if s.listener != nil {
+		st.Notifications = s.listener
+	}
 	if s.tx != nil && !s.tx.implicit {
 		st.Txn = frontend.InTxn
 		if s.tx.failed {
@@ -140,6 +148,7 @@ func (s *Session) Sync(ctx context.Context, failed bool) error {
 func (s *Session) Close() {
 	s.rollback()
 	s.locks.UnlockAll(s.ctx)
+	s.listener.Unlisten(s.listener.Channels())
 	s.closeCursors()
 	for _, ns := range s.named {
 		ns.p.Close()

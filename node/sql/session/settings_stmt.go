@@ -422,6 +422,7 @@ func (s *Session) discard(st *ast.DiscardStmt) (string, error) {
 		s.deallocateAll()
 		s.closeCursors()
 		s.locks.UnlockAll(s.ctx)
+		s.listener.Unlisten(s.listener.Channels())
 		s.seq = nil
 		s.vars.assigned = &assigned{}
 		s.applySettings()

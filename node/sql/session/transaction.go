@@ -41,6 +41,7 @@ type transaction struct {
 	before        *assigned // the settings to go back to on ROLLBACK
 	// deferred is nil until a statement needs it: see deferredChecks.
 	deferred *constraint.Deferred
+	channels channelSteps
 }
 
 type savepoint struct {
@@ -50,15 +51,20 @@ type savepoint struct {
 	readOnly bool
 	locked   catalog.Savepoint
 	deferred constraint.Savepoint
-	session  *sessionPoint // nil: a rollback leaves advisory locks alone
+	session  *sessionPoint // nil: a rollback leaves advisory locks and notifications alone
 }
 
 // sessionPoint is what a savepoint remembers of the block's effects outside its transaction.
-type sessionPoint struct{ advisory int }
+type sessionPoint struct{ advisory, channelSteps int }
 
-func (s *Session) sessionPoint() *sessionPoint { return &sessionPoint{advisory: s.locks.Savepoint()} }
+func (s *Session) sessionPoint() *sessionPoint {
+	return &sessionPoint{s.locks.Savepoint(), len(s.tx.channels.list)}
+}
 
-func (s *Session) backTo(ctx context.Context, p *sessionPoint) { s.locks.RollbackTo(ctx, p.advisory) }
+func (s *Session) backTo(ctx context.Context, p *sessionPoint) {
+	s.locks.RollbackTo(ctx, p.advisory)
+	s.keepChannelSteps(p.channelSteps)
+}
 
 // maxSavepoints bounds how deep one transaction nests.
 const maxSavepoints = 10_000
@@ -171,6 +177,9 @@ func (s *Session) commit(ctx context.Context) error {
 
 // tryCommit is commit that leaves the block open after an error, to be run again or rolled back.
 func (s *Session) tryCommit(ctx context.Context) error {
+	if len(s.tx.channels.list) > 0 {
+		s.kvTxn()
+	}
 	if s.tx.kv != nil {
 		if err := s.checkDeferred(ctx); err != nil {
 			return err
@@ -181,7 +190,7 @@ func (s *Session) tryCommit(ctx context.Context) error {
 		if err := s.eng.beforeCommit(ctx, s); err != nil {
 			return err
 		}
-		if err := s.commitFenced(ctx); err != nil {
+		if err := s.commitWithChannels(ctx); err != nil {
 			return err
 		}
 	}
@@ -214,6 +223,7 @@ func (s *Session) endBlock(committed bool) {
 		settings = s.vars.withoutLocal()
 	}
 	s.tx.deferred.Close()
+	s.keepChannelSteps(0)
 	s.tx = nil
 	s.oldest.Store(0)
 	s.kvActive.Store(nil)

@@ -1,0 +1,36 @@
+-- A session hears its own notifications when their block commits. They are compared like warnings.
+CREATE TABLE events (id int PRIMARY KEY);
+NOTIFY a, 'too early';
+LISTEN a; LISTEN "B"; LISTEN a;
+SELECT * FROM pg_listening_channels();
+NOTIFY a;
+NOTIFY "B", 'ü'; NOTIFY b, 'nobody'; NOTIFY a, 'twice'; NOTIFY a, 'other'; NOTIFY a, 'twice';
+SELECT pg_notify('a', NULL), pg_notify('B', 'x');
+INSERT INTO events SELECT generate_series(1, 3) RETURNING pg_notify('a', id::text);
+INSERT INTO events VALUES (4), (1) RETURNING pg_notify('a', id::text);
+SELECT count(pg_notify('a', i || repeat('x', 7990))) FROM generate_series(1, 20) i;
+SELECT pg_notify('', 'x');
+SELECT pg_notify(NULL, 'x');
+SELECT pg_notify(repeat('c', 64), 'x');
+SELECT pg_notify('a', repeat('x', 8000));
+SELECT pg_notification_queue_usage() < 0.5;
+
+BEGIN ISOLATION LEVEL SERIALIZABLE;
+SELECT count(*) FROM events;
+INSERT INTO events VALUES (5);
+NOTIFY a, 'kept';
+SAVEPOINT s;
+NOTIFY a, 'kept'; NOTIFY a, 'again'; NOTIFY a, 'gone'; LISTEN gone; UNLISTEN a;
+ROLLBACK TO s;
+NOTIFY a, 'again'; NOTIFY late, 'before LISTEN'; LISTEN late;
+SELECT * FROM pg_listening_channels();
+COMMIT;
+SELECT * FROM pg_listening_channels();
+BEGIN; NOTIFY a, 'gone'; UNLISTEN *; ROLLBACK;
+BEGIN READ ONLY; NOTIFY a, 'read only'; COMMIT;
+NOTIFY a, 'not heard'; NOTIFY late, 'heard'; UNLISTEN a; UNLISTEN unknown;
+UNLISTEN *; LISTEN c; LISTEN d; UNLISTEN d;
+SELECT * FROM pg_listening_channels();
+DISCARD ALL;
+NOTIFY c;
+SELECT * FROM pg_listening_channels();
