@@ -2,6 +2,7 @@ package advisory
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -47,11 +48,8 @@ type Holder struct {
 	// doubt is the time up to which a commit of unknown outcome may still land.
 	doubt hlc.Timestamp
 
-	// What Undo goes back to: the counts that the statement has changed, and the length of xact.
-	counts    map[Lock]int64
-	xactCount int
-	// gaveUp says that the statement has released a lock that the session had before.
-	gaveUp bool
+	// statements are those that run within each other, the outermost first.
+	statements []statement
 
 	lost    atomic.Bool
 	awaited atomic.Pointer[Key]
@@ -62,12 +60,18 @@ type hold struct {
 	claim claim
 	count int64 // of requests that Unlock ends
 	xact  bool
-	old   bool // it is older than the statement
+}
+
+// statement is what Undo goes back to.
+type statement struct {
+	before map[Lock]hold // of the locks that it has changed
+	xact   int           // the length of Holder.xact
+	gaveUp bool          // it has released a lock that the session had before
 }
 
 // NewHolder returns the holder of a session. Any goroutine may call end, which must end the session without blocking.
 func (m *Manager) NewHolder(pid int32, end func(*pgerror.Error)) *Holder {
-	return &Holder{m: m, session: m.serial.Add(1), pid: pid, end: end, held: map[Lock]*hold{}, counts: map[Lock]int64{}}
+	return &Holder{m: m, session: m.serial.Add(1), pid: pid, end: end, held: map[Lock]*hold{}}
 }
 
 // Acquire takes a lock. It returns false only for a request that does not wait.
@@ -97,12 +101,20 @@ func (h *Holder) Acquire(ctx context.Context, r Request) (bool, error) {
 	return true, h.Err()
 }
 
-// note keeps a lock's count for Undo, before the statement changes it for the first time.
+// note keeps a lock's state for Undo, before a statement changes it for the first time.
 func (h *Holder) note(l Lock, held *hold) {
-	if _, noted := h.counts[l]; !noted {
-		h.counts[l], held.old = held.count, held.count > 0 || held.xact
+	for i := range h.statements {
+		st := &h.statements[i]
+		if st.before == nil {
+			st.before = map[Lock]hold{}
+		}
+		if _, noted := st.before[l]; !noted {
+			st.before[l] = *held
+		}
 	}
 }
+
+func (h *hold) needed() bool { return h.count > 0 || h.xact }
 
 // Unlock ends one request that was not for the transaction. It returns false if there is none.
 func (h *Holder) Unlock(ctx context.Context, l Lock) bool {
@@ -150,40 +162,56 @@ func (h *Holder) RollbackTo(ctx context.Context, savepoint int) {
 	h.release(ctx, ended)
 }
 
-// BeginStatement sets the point to which Undo goes back.
+// BeginStatement sets the point to which Undo goes back, until EndStatement. Statements of functions begin and end
+// within that of their caller.
 func (h *Holder) BeginStatement() {
 	if h != nil {
-		clear(h.counts)
-		h.xactCount, h.gaveUp = len(h.xact), false
+		h.statements = append(h.statements, statement{xact: len(h.xact)})
+	}
+}
+
+// EndStatement ends the statement that began last.
+func (h *Holder) EndStatement() {
+	if h != nil {
+		h.statements = slices.Delete(h.statements, len(h.statements)-1, len(h.statements))
 	}
 }
 
 // CanUndo reports whether the statement may run again. It may not once it has released a lock that the session had
 // before: it would run without that lock (SAFETY S14).
-func (h *Holder) CanUndo() bool { return h == nil || !h.gaveUp }
+func (h *Holder) CanUndo() bool {
+	return h == nil || len(h.statements) == 0 || !h.statements[len(h.statements)-1].gaveUp
+}
 
 // Undo takes back what the statement has locked and unlocked, so that another run counts once. REQUIRES: CanUndo.
 func (h *Holder) Undo(ctx context.Context) {
 	if h == nil {
 		return
 	}
+	st := &h.statements[len(h.statements)-1]
 	var changed []Lock
-	for l, count := range h.counts {
-		h.held[l].count, changed = count, append(changed, l)
+	for l, before := range st.before {
+		h.held[l].count, changed = before.count, append(changed, l)
 	}
-	h.RollbackTo(ctx, h.xactCount)
+	h.RollbackTo(ctx, st.xact)
 	h.release(ctx, changed)
-	h.BeginStatement()
 }
 
 // release gives up those of some locks that the session has no reason to keep.
 func (h *Holder) release(ctx context.Context, locks []Lock) {
 	var claims []placed
 	for _, l := range locks {
-		if held := h.held[l]; held != nil && held.count == 0 && !held.xact {
-			claims, h.gaveUp = append(claims, placed{l.Key, held.claim}), h.gaveUp || held.old
-			delete(h.held, l)
-			delete(h.counts, l)
+		held := h.held[l]
+		if held == nil || held.needed() {
+			continue
+		}
+		claims = append(claims, placed{l.Key, held.claim})
+		delete(h.held, l)
+		for i := range h.statements {
+			st := &h.statements[i]
+			before := st.before[l]
+			st.gaveUp = st.gaveUp || before.needed()
+			delete(st.before, l)
 		}
 	}
 	h.withdraw(ctx, claims, h.doubt)

@@ -165,6 +165,9 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 		if start != nil {
 			defer s.tx.kv.Release(start.token)
 		}
+		s.locks.BeginStatement()
+		defer s.locks.EndStatement()
+		channelSteps := len(s.tx.channels.list)
 		for attempt, settings := 0, s.vars.assigned; ; attempt++ {
 			deferred := s.tx.deferred.Savepoint()
 			if p.cmd != nil {
@@ -172,12 +175,14 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 			} else {
 				tag, err = s.runNestedPlan(ctx, p, &r)
 			}
-			if err == nil || r.readOnly || !r.Retract() || !s.restartNested(ctx, start, err, attempt) {
+			if err == nil || r.readOnly || !r.Retract() || !s.locks.CanUndo() || !s.restartNested(ctx, start, err, attempt) {
 				return err
 			}
 			r.sent = 0
 			s.restoreSettings(settings)
 			s.tx.deferred.RollbackTo(deferred)
+			s.locks.Undo(ctx)
+			s.keepChannelSteps(channelSteps)
 			s.eng.metrics.retries.Inc()
 		}
 	})

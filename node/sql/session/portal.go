@@ -301,6 +301,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 	resumed := pt.run != nil // the client has rows of it, so it can't be run again (SAFETY S14)
 	settings, deferred := s.vars.assigned, s.tx.deferred.Savepoint()
 	s.locks.BeginStatement()
+	defer s.locks.EndStatement()
 	channelSteps := len(s.tx.channels.list)
 	start := s.statementSavepoint(pt.p.cmd)
 	if start != nil {
