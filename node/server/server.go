@@ -268,6 +268,7 @@ func (s *Server) startSQL(n *host.Node) (*sqlLayer, error) {
 	l.engine, err = session.NewEngine(session.Config{
 		DB: n.DB, Catalog: l.catalog, CatalogDB: db, Node: n.Identity.Node, Cluster: l.info, ClusterVersion: l.info.version, Admin: admin{n}, Placement: places, Past: historicalReads{n}, Backends: backends{n}, SQLAddr: s.cfg.SQLAdvertise,
 		SQLMemory: s.cfg.SQLMemory, Temp: temp, QueryMemory: s.cfg.QueryMemory, Cores: s.cores, Log: s.cfg.Log, Registerer: s.reg,
+		ToPG: pgwire.ToPG,
 	})
 	if err != nil {
 		return nil, err

@@ -14,7 +14,7 @@ type statement struct {
 	pipeline bool
 }
 
-// parseFile splits a file into statements: each ends with a semicolon at the end of a line.
+// parseFile splits a file into statements: each ends with a semicolon at the end of a line, outside $$.
 func parseFile(text string) []statement {
 	var out []statement
 	var cur statement
@@ -32,7 +32,7 @@ func parseFile(text string) []statement {
 			cur.line = i + 1
 		}
 		lines = append(lines, line)
-		if strings.HasSuffix(trimmed, ";") {
+		if strings.HasSuffix(trimmed, ";") && strings.Count(strings.Join(lines, "\n"), "$$")%2 == 0 {
 			cur.sql = strings.TrimSuffix(strings.TrimSpace(strings.Join(lines, "\n")), ";")
 			out = append(out, cur)
 			cur, lines = statement{}, nil

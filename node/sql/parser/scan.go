@@ -54,9 +54,11 @@ func (s *scanner) next() (token, bool) {
 		kind, ok = s.dollar()
 	case c == '/' && s.at(1) == '*':
 		s.pos, ok = len(s.src), false
+	case c == '.' && s.at(1) == '.': // 1..10
+		s.pos += 2
 	case isDigit(c) || c == '.' && isDigit(s.at(1)):
 		kind = '0'
-		for s.pos < len(s.src) && (isDigit(s.src[s.pos]) || s.src[s.pos] == '.') {
+		for s.pos < len(s.src) && (isDigit(s.src[s.pos]) || s.src[s.pos] == '.' && s.at(1) != '.') {
 			s.pos++
 		}
 	default:

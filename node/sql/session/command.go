@@ -102,7 +102,7 @@ func (s *Session) command(st *parser.Statement) *command {
 			return "LOCK TABLE", s.lockTables(ctx, n.LockStmt)
 		}}
 	case *ast.Node_DoStmt:
-		return unsupported("DO is not supported: there are no procedural languages")
+		return s.doCommand(st, n.DoStmt)
 	case *ast.Node_AlterSystemStmt:
 		return &command{catalog: true, alone: "ALTER SYSTEM", run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return "ALTER SYSTEM", s.alterSystem(ctx, n.AlterSystemStmt.Setstmt)

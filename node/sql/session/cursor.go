@@ -38,6 +38,8 @@ type cursor struct {
 	// depth is how many savepoints were there when it was declared: a rollback to one of them
 	// ends the cursor.
 	depth int
+	// opened numbers the cursors that PL/pgSQL has opened; 0: it is not one of them.
+	opened int64
 }
 
 // maxCursors bounds how many a session may hold.

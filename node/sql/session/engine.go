@@ -49,6 +49,8 @@ type Config struct {
 	Backends Backends
 	// Past says what replicas without the lease can answer; nil: nothing.
 	Past HistoricalReads
+	// ToPG gives errors from below SQL their SQLSTATE, for the handlers of PL/pgSQL; nil: none catches them.
+	ToPG func(error) *pgerror.Error
 	// SQLAddr is the address that clients reach this node at, for inet_server_addr.
 	SQLAddr string
 	// QueryMemory bounds one statement's memory, SQLMemory that of all together, in bytes

@@ -40,6 +40,8 @@ type nesting struct {
 	stepped bool
 	// gaveUp says that a statement has used up its retries. Those around it must not multiply them.
 	gaveUp bool
+	// ended says that a routine has ended the transaction that the client's statement began in.
+	ended bool
 }
 
 // variables are the names that a nested statement may use, and their values.
@@ -168,6 +170,7 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 		s.locks.BeginStatement()
 		defer s.locks.EndStatement()
 		channelSteps := len(s.tx.channels.list)
+		opened, began := s.pl.opened, s.tx.kv
 		for attempt, settings := 0, s.vars.assigned; ; attempt++ {
 			deferred := s.tx.deferred.Savepoint()
 			if p.cmd != nil {
@@ -175,10 +178,11 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 			} else {
 				tag, err = s.runNestedPlan(ctx, p, &r)
 			}
-			if err == nil || r.readOnly || !r.Retract() || !s.locks.CanUndo() || !s.restartNested(ctx, start, err, attempt) {
+			if err == nil || r.readOnly || !r.Retract() || s.tx.kv != began || !s.locks.CanUndo() || !s.restartNested(ctx, start, err, attempt) {
 				return err
 			}
 			r.sent = 0
+			s.closeOpenedSince(opened)
 			s.restoreSettings(settings)
 			s.tx.deferred.RollbackTo(deferred)
 			s.locks.Undo(ctx)

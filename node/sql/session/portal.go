@@ -303,6 +303,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 	s.locks.BeginStatement()
 	defer s.locks.EndStatement()
 	channelSteps := len(s.tx.channels.list)
+	opened := s.pl.opened
 	start := s.statementSavepoint(pt.p.cmd)
 	if start != nil {
 		defer s.tx.kv.Release(start.token)
@@ -319,7 +320,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 				s.readAt(hlc.Timestamp{}, nil)
 			}
 		}
-		if err == nil || resumed {
+		if err == nil || resumed || s.nest.ended {
 			return suspended, tag, err
 		}
 		again := retryable(err) && attempt < s.vars.integer("atoll.max_retries") || pt.metLock(err, committing)
@@ -330,6 +331,7 @@ func (pt *portal) retry(ctx context.Context, out frontend.RowWriter, maxRows int
 		s.tx.deferred.RollbackTo(deferred)
 		s.locks.Undo(ctx)
 		s.keepChannelSteps(channelSteps)
+		s.closeOpenedSince(opened)
 		s.eng.metrics.retries.Inc()
 	}
 }

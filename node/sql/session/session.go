@@ -78,6 +78,7 @@ type Session struct {
 	keyPlans *sizedlru.Cache[string, *prepared] // see keyPlan
 
 	nest  nesting
+	pl    plState
 	steps steps
 	holds holdings
 	trees int64 // charged for the text that is worked on

@@ -107,7 +107,7 @@ func errNeedsBlock(command string) error {
 }
 
 func (s *Session) warnOutsideBlock(command string) {
-	if !s.inBlock() {
+	if !s.inBlock() && s.nest.depth == 0 {
 		s.warn(pgerrcode.NoActiveSQLTransaction, command+" can only be used in transaction blocks")
 	}
 }
@@ -325,7 +325,7 @@ func (s *Session) endStmt(command string, chain bool, end func() error) error {
 
 // needExplicit refuses savepoints outside an explicit block.
 func (s *Session) needExplicit(command string) error {
-	if s.tx.implicit {
+	if s.tx.implicit && s.nest.depth == 0 {
 		return errNeedsBlock(command)
 	}
 	return nil
@@ -333,7 +333,7 @@ func (s *Session) needExplicit(command string) error {
 
 // needBlock refuses what makes sense in a block only.
 func (s *Session) needBlock(command string) error {
-	if !s.inBlock() {
+	if !s.inBlock() && s.nest.depth == 0 {
 		return errNeedsBlock(command)
 	}
 	return nil

@@ -1,0 +1,289 @@
+package plpgsql
+
+import (
+	"math"
+	"slices"
+
+	"github.com/jackc/pgerrcode"
+
+	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/types"
+)
+
+type assignment struct {
+	place
+	to    reference
+	path  []step // from the variable to the part of it that changes
+	value *query
+}
+
+// step is a field, or the subscripts of an array.
+type step struct {
+	field      string
+	subscripts []subscript
+}
+
+// subscript is [upper] or [lower:upper]. A slice can leave each bound out.
+type subscript struct {
+	lower, upper *query
+	slice        bool
+}
+
+// datumBytes is the size of an array's element without what it points at.
+const datumBytes = 24
+
+func (s *assignment) run(f *frame) (flow, error) {
+	v, err := f.eval(s.value)
+	if err != nil {
+		return goesOn, err
+	}
+	if len(s.path) == 0 {
+		return goesOn, f.assign(s.to, v)
+	}
+	if done, err := s.inPlace(f, v); done || err != nil {
+		return goesOn, err
+	}
+	old, err := read(f.slots, s.to)
+	if err != nil {
+		return goesOn, err
+	}
+	if v, err = f.replace(old, s.to.v.name, s.path, v); err != nil {
+		return goesOn, err
+	}
+	if err := f.assign(s.to, v); err != nil {
+		return goesOn, err
+	}
+	// The array is a copy. Only a domain has another OID than an array type, and needs its check each time.
+	f.slots[s.to.v.slot].private = s.to.field == "" && v.d.Kind() == types.KindArray && isBuiltin(old.t.OID)
+	return goesOn, nil
+}
+
+// inPlace sets or appends an element of a private array of one dimension. Without it, a loop that fills an array
+// would copy it in each round.
+func (s *assignment) inPlace(f *frame, v value) (done bool, err error) {
+	slot, subs := &f.slots[s.to.v.slot], s.path[0].subscripts
+	if !slot.private || len(s.path) > 1 || len(subs) != 1 || subs[0].slice || len(slot.d.Array().Dims) != 1 || !subs[0].upper.isPure() {
+		return false, nil
+	}
+	a := slot.d.Array()
+	n, err := f.subscript(subs[0].upper)
+	i := n - int64(a.Dims[0].Lower)
+	if err != nil || i < 0 || i > int64(len(a.Values)) || n == math.MaxInt32 || !slot.private {
+		return false, err
+	}
+	if v, err = f.convert(v, &Type{OID: a.Elem, Mod: slot.t.Mod}); err != nil {
+		return false, err
+	}
+	size := slot.size + int64(v.d.Size()) + datumBytes
+	if i < int64(len(a.Values)) {
+		size -= int64(a.Values[i].Size()) + datumBytes
+	}
+	if err := f.resize(slot, size); err != nil {
+		return false, err
+	}
+	if i == int64(len(a.Values)) {
+		a.Values = append(a.Values, types.Null)
+		a.Dims[0].Len++
+	}
+	a.Values[i] = v.d
+	return true, nil
+}
+
+// replace returns a copy of whole in which the part at the end of a path is v. name is whole's, for errors.
+func (f *frame) replace(whole value, name string, path []step, v value) (_ value, err error) {
+	if len(path) == 0 {
+		return f.convert(v, whole.t)
+	}
+	t, err := f.fields(whole)
+	if err != nil {
+		return v, err
+	}
+	if path[0].subscripts != nil {
+		return f.replaceElements(value{whole.d, t}, name, path, v)
+	}
+	field := path[0].field
+	i := t.field(field)
+	switch {
+	case t.Fields == nil:
+		return v, pgerror.New(pgerrcode.DatatypeMismatch, "cannot assign to field \"%s\" of column \"%s\" because its type %s is not a composite type",
+			field, name, types.TypeName(t.OID))
+	case i < 0:
+		return v, pgerror.New(pgerrcode.UndefinedColumn, "cannot assign to field \"%s\" of column \"%s\" because there is no such column in data type %s",
+			field, name, types.TypeName(t.OID))
+	}
+	old := value{t: &t.Fields[i].Type}
+	if !whole.d.IsNull() {
+		old.d = whole.d.Record().Values[i]
+	}
+	if v, err = f.replace(old, field, path[1:], v); err != nil {
+		return v, err
+	}
+	return withField(value{whole.d, t}, i, v.d)
+}
+
+func (f *frame) replaceElements(whole value, name string, path []step, v value) (_ value, err error) {
+	subs, t := path[0].subscripts, whole.t
+	switch {
+	case t.OID == types.OIDJSONB:
+		return v, pgerror.New(pgerrcode.FeatureNotSupported, "subscripting jsonb is not supported")
+	case t.Elem == 0:
+		return v, pgerror.New(pgerrcode.DatatypeMismatch, "cannot subscript type %s because it does not support subscripting", types.TypeName(t.OID))
+	}
+	if err := types.CheckDims(len(subs)); err != nil {
+		return v, err
+	}
+	old := &types.Array{Elem: t.Elem}
+	if !whole.d.IsNull() {
+		old = whole.d.Array()
+	}
+	isSlice := slices.ContainsFunc(subs, func(s subscript) bool { return s.slice })
+	box, err := f.box(old, subs, isSlice)
+	if err != nil {
+		return v, err
+	}
+	part := value{t: &Type{OID: t.Elem, Mod: t.Mod}}
+	if isSlice {
+		part.t = t
+	} else if i := offset(old.Dims, box); i >= 0 {
+		part.d = old.Values[i]
+	}
+	if v, err = f.replace(part, name, path[1:], v); err != nil {
+		return v, err
+	}
+	values := []types.Datum{v.d}
+	if isSlice {
+		if v.d.IsNull() {
+			return whole, nil
+		}
+		values = v.d.Array().Values
+	}
+	a, err := f.overwrite(old, box, values)
+	return value{types.NewArray(a), t}, err
+}
+
+func errSubscript(message string) *pgerror.Error {
+	return pgerror.New(pgerrcode.ArraySubscriptError, "%s", message)
+}
+
+func (f *frame) subscript(q *query) (int64, error) {
+	return f.integer(q, "array subscript in assignment must not be null")
+}
+
+// box computes the part of an array that subscripts mean.
+func (f *frame) box(a *types.Array, subs []subscript, isSlice bool) ([]types.ArrayDim, error) {
+	if n := len(a.Dims); n > 0 && (len(subs) > n || len(subs) < n && !isSlice) {
+		return nil, errSubscript("wrong number of array subscripts")
+	}
+	box := make([]types.ArrayDim, max(len(subs), len(a.Dims)))
+	copy(box, a.Dims)
+	for i, s := range subs {
+		if len(a.Dims) == 0 && s.slice && (s.lower == nil || s.upper == nil) {
+			return nil, errSubscript("array slice subscript must provide both boundaries").
+				WithDetail("When assigning to a slice of an empty array value, slice boundaries must be fully specified.")
+		}
+		lower, upper := int64(box[i].Lower), int64(box[i].Lower)+int64(box[i].Len)-1
+		var err error
+		if s.lower != nil {
+			lower, err = f.subscript(s.lower)
+		}
+		if err == nil && s.upper != nil {
+			upper, err = f.subscript(s.upper)
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case !isSlice:
+			lower = upper
+		case !s.slice:
+			lower = 1
+		}
+		if lower > upper {
+			return nil, errSubscript("upper bound cannot be less than lower bound")
+		}
+		if box[i], err = dimension(lower, upper); err != nil {
+			return nil, err
+		}
+	}
+	return box, nil
+}
+
+// maxElements is PostgreSQL's bound on the size of an array.
+const maxElements = 134217727
+
+func errArraySize() error {
+	return pgerror.New(pgerrcode.ProgramLimitExceeded, "array size exceeds the maximum allowed (%d)", maxElements)
+}
+
+func dimension(lower, upper int64) (types.ArrayDim, error) {
+	switch {
+	case upper-lower >= maxElements:
+		return types.ArrayDim{}, errArraySize()
+	case upper >= math.MaxInt32:
+		return types.ArrayDim{}, pgerror.New(pgerrcode.ProgramLimitExceeded, "array lower bound is too large: %d", lower)
+	}
+	return types.ArrayDim{Lower: int32(lower), Len: int32(upper - lower + 1)}, nil
+}
+
+// offset returns where the first element of a box is in an array, or -1 if the box is not all in it.
+func offset(dims, box []types.ArrayDim) int {
+	if len(dims) != len(box) {
+		return -1
+	}
+	at := 0
+	for i, d := range dims {
+		if box[i].Lower < d.Lower || box[i].Lower+box[i].Len > d.Lower+d.Len {
+			return -1
+		}
+		at = at*int(d.Len) + int(box[i].Lower-d.Lower)
+	}
+	return at
+}
+
+// elements returns how many a box has, or more than maxElements.
+func elements(box []types.ArrayDim) int64 {
+	n := int64(1)
+	for _, d := range box {
+		n = min(n*int64(d.Len), maxElements+1)
+	}
+	return n
+}
+
+// overwrite returns a copy of an array with other values in a box. An array of one dimension grows to hold it.
+func (f *frame) overwrite(old *types.Array, box []types.ArrayDim, values []types.Datum) (_ *types.Array, err error) {
+	a := &types.Array{Elem: old.Elem, Dims: slices.Clone(old.Dims)}
+	switch len(old.Dims) {
+	case 0:
+		a.Dims = box
+	case 1:
+		d, b := old.Dims[0], box[0]
+		if a.Dims[0], err = dimension(int64(min(d.Lower, b.Lower)), int64(max(d.Lower+d.Len, b.Lower+b.Len))-1); err != nil {
+			return a, err
+		}
+	}
+	size := elements(a.Dims)
+	switch {
+	case size > maxElements:
+		return a, errArraySize()
+	case offset(a.Dims, box) < 0:
+		return a, errSubscript("array subscript out of range")
+	case elements(box) > int64(len(values)):
+		return a, errSubscript("source array too small")
+	}
+	if err := f.host.Memory.Grow(size * datumBytes); err != nil {
+		return a, err
+	}
+	defer f.host.Memory.Shrink(size * datumBytes) // the variable pays from here on
+	a.Values = make([]types.Datum, size)
+	if len(old.Dims) > 0 {
+		copy(a.Values[offset(a.Dims, old.Dims):], old.Values)
+	}
+	at := make([]types.ArrayDim, len(box))
+	for n, v := range values[:elements(box)] {
+		for i := len(box) - 1; i >= 0; i-- {
+			at[i] = types.ArrayDim{Lower: box[i].Lower + int32(n%int(box[i].Len)), Len: 1}
+			n /= int(box[i].Len)
+		}
+		a.Values[offset(a.Dims, at)] = v
+	}
+	return a, nil
+}
