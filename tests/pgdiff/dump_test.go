@@ -28,6 +28,12 @@ CREATE UNIQUE INDEX ON shop.customer (lower(name), (balance + 1) DESC) WHERE ema
 CREATE INDEX ON shop.customer USING gin (meta jsonb_path_ops, tags);
 CREATE INDEX ON plain USING hash (b);
 ALTER TABLE plain ADD FOREIGN KEY (b) REFERENCES shop.customer (email) MATCH FULL ON DELETE SET NULL (b) INITIALLY DEFERRED NOT VALID;
+CREATE VIEW shop.totals (who) WITH (security_barrier) AS SELECT c.id, name, count(*) AS orders FROM shop.customer c JOIN shop."Order" o ON o.customer = c.id GROUP BY c.id ORDER BY id;
+CREATE VIEW a_first AS SELECT * FROM shop.totals NATURAL JOIN (SELECT a AS who, b FROM plain) p;
+CREATE MATERIALIZED VIEW kept AS SELECT * FROM a_first;
+CREATE UNIQUE INDEX ON kept (who);
+CREATE MATERIALIZED VIEW a_kept AS SELECT who, name FROM kept;
+ALTER TABLE shop."Order" RENAME customer TO buyer; ALTER TABLE shop."Order" ADD customer int, ADD name text;
 COMMENT ON TABLE plain IS 'what''s plain';
 CREATE ROLE lender; CREATE ROLE borrower;
 GRANT SELECT ON plain TO lender WITH GRANT OPTION;
@@ -37,6 +43,7 @@ const content = `SELECT (SELECT md5(string_agg(c::text, '' ORDER BY id)) FROM sh
 	|| (SELECT md5(string_agg(p::text, '' ORDER BY a)) FROM plain p) || nextval('shop.customer_id_seq')
 	|| (SELECT string_agg(indexdef, '' ORDER BY indexname) FROM pg_indexes WHERE schemaname IN ('shop', 'public'))
 	|| (SELECT string_agg(pg_get_constraintdef(oid), '; ' ORDER BY conname) FROM pg_constraint WHERE contype = 'f')
+	|| (SELECT md5(string_agg(to_json(v)::text, '' ORDER BY who)) FROM shop.totals v) || (SELECT string_agg(to_json(k)::text, '') FROM a_kept k)
 	|| (SELECT relacl::text FROM pg_class WHERE relname = 'plain')`
 
 // TestDumps dumps a database of each server in every format and restores it in both.

@@ -89,7 +89,18 @@ func definitionFuncs(r *registry) {
 	}
 	def(IndexDef, "pg_get_indexdef", "pg_get_indexdef_ext")
 	def(ConstraintDef, "pg_get_constraintdef", "pg_get_constraintdef_ext")
-	def(ViewDef, "pg_get_viewdef", "pg_get_viewdef_ext")
+	def(ViewDef, "pg_get_viewdef", "pg_get_viewdef_ext", "pg_get_viewdef_wrap")
+	r.fn(withCatalog(func(ec *EvalContext, c Catalog, a []types.Datum) (types.Datum, error) {
+		view, err := types.ParseText(types.OIDRegClass, -1, a[0].Str(), ec.Env)
+		if err != nil {
+			return types.Null, err
+		}
+		s, ok, err := c.Definition(ViewDef, oidOf(view), 0, false)
+		if err != nil || !ok {
+			return types.Null, err
+		}
+		return str(s)
+	}), "pg_get_viewdef_name", "pg_get_viewdef_name_ext")
 	def(TriggerDef, "pg_get_triggerdef", "pg_get_triggerdef_ext")
 	def(RuleDef, "pg_get_ruledef", "pg_get_ruledef_ext")
 	def(PartKeyDef, "pg_get_partkeydef")

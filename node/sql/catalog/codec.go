@@ -148,6 +148,7 @@ func (t *Table) fields(c *wire.Codec) {
 	wire.Repeated(c, 9, &t.Options, wire.NoLimit, wire.String)
 	wire.Packed(c, 10, &t.Garbage)
 	wire.List(c, 20, &t.ReferencedBy, wire.NoLimit, (*Referrer).fields)
+	wire.Optional(c, 44, &t.Materialized, (*Materialized).fields)
 }
 
 func (col *Column) fields(c *wire.Codec) {
@@ -254,11 +255,6 @@ func (s *Sequence) fields(c *wire.Codec) {
 	wire.Int(c, 12, &s.Storage)
 	wire.Sint(c, 13, &s.Base)
 	wire.Bool(c, 44, &s.Tracked)
-}
-
-func (v *View) fields(c *wire.Codec) {
-	wire.List(c, 2, &v.Columns, wire.NoLimit, (*Column).fields)
-	wire.String(c, 3, &v.Query)
 }
 
 func (r *Role) fields(c *wire.Codec) {

@@ -30,11 +30,6 @@ func (d *Sequence) Copy() Descriptor {
 }
 
 // Copy implements Descriptor.
-func (d *View) Copy() Descriptor {
-	return &View{Header: d.Header.copy(), Columns: copyColumns(d.Columns), Query: d.Query}
-}
-
-// Copy implements Descriptor.
 func (d *Role) Copy() Descriptor {
 	c := *d
 	c.Header = d.Header.copy()
@@ -59,6 +54,7 @@ func (t *Table) Clone() *Table {
 		Options: slices.Clone(t.Options), Garbage: slices.Clone(t.Garbage),
 	}
 	c.ReferencedBy = copyReferrers(t.ReferencedBy)
+	c.Materialized = t.Materialized.copy()
 	for i := range t.Indexes {
 		c.Indexes = append(c.Indexes, t.Indexes[i].copy())
 	}

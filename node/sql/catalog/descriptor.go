@@ -91,7 +91,7 @@ const (
 	KindSchema
 	KindTable
 	KindSequence
-	KindView // reserved
+	KindView
 	KindRole
 	KindType // reserved
 	// KindIndex names no descriptor of its own: an index lives in its table's. It is the
@@ -228,6 +228,8 @@ type Table struct {
 	Garbage []uint32
 	// ReferencedBy lists the foreign keys that refer to the table, oldest first.
 	ReferencedBy []Referrer
+	// Materialized is set for a materialized view.
+	Materialized *Materialized
 
 	memo sync.Map
 }
@@ -394,13 +396,6 @@ type Sequence struct {
 	Base int64
 	// Tracked: the sequence is newer than the last node that wrote no reverse edges (depend.go).
 	Tracked bool
-}
-
-// View is reserved.
-type View struct {
-	Header
-	Columns []Column
-	Query   string
 }
 
 // Role is a user or group.

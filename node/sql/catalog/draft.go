@@ -52,7 +52,7 @@ func (c *Collection) MoreFollows(f func() bool) { c.moreFollows = f }
 // drafted reports whether a change must stay away from the descriptor's key, since a lock may follow.
 func (c *Collection) drafted(d Descriptor) bool {
 	id, kind := d.Head().ID, d.Kind()
-	return (kind == KindTable || kind == KindSequence) && !c.created[id] && (c.locked[id] == 0 || c.modes[id].admitsReaders()) &&
+	return (kind == KindTable || kind == KindSequence || kind == KindView) && !c.created[id] && (c.locked[id] == 0 || c.modes[id].admitsReaders()) &&
 		c.moreFollows != nil && c.moreFollows()
 }
 

@@ -150,6 +150,9 @@ func (s *Sequence) dependOn(g *edges) {
 }
 
 func (t *Table) dependOn(g *edges) {
+	if t.Materialized != nil {
+		g.addQuery(t.ID, t.Materialized.Uses)
+	}
 	for i := range t.Columns {
 		t.Columns[i].dependOn(g, t.ID)
 	}
@@ -211,6 +214,8 @@ func has(d Descriptor, o Object) bool {
 	switch {
 	case ok && o.Part == PartColumn:
 		return t.ColumnByID(ColumnID(o.Sub)) != nil
+	case ok && o.Part == PartConstraint:
+		return slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.ID == o.Sub })
 	case ok && o.Part == PartIndex:
 		ix := t.IndexByID(o.Sub)
 		return ix != nil && ix.State == StatePublic

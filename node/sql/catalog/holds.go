@@ -164,7 +164,7 @@ func (c *Collection) Holds() []Hold {
 
 func (p pin) hold() Hold {
 	h := Hold{ID: p.desc.Head().ID, Version: p.desc.Head().Version, Reads: p.reads, Serial: p.serial}
-	if k := p.desc.Kind(); k == KindTable || k == KindSequence {
+	if k := p.desc.Kind(); k == KindTable || k == KindSequence || k == KindView {
 		h.Mode = max(p.mode, AccessShare).String()
 	}
 	return h

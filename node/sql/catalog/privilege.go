@@ -205,7 +205,7 @@ func writeAll(k Kind) Privilege {
 	switch k {
 	case KindSchema:
 		return PrivUsage
-	case KindTable:
+	case KindTable, KindView:
 		return PrivInsert | PrivUpdate | PrivDelete
 	}
 	return 0
@@ -240,7 +240,7 @@ func (c *Collection) CheckPrivilege(ctx context.Context, role ID, d Descriptor, 
 }
 
 func denied(d Descriptor) error {
-	return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied for %s %s", kindWord(d.Kind()), d.Head().Name)
+	return pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied for %s %s", Word(d), d.Head().Name)
 }
 
 // Owns reports whether the role owns the object, inherits from its owner, or is a superuser.
@@ -264,7 +264,7 @@ func (c *Collection) CheckOwner(ctx context.Context, role ID, d Descriptor) erro
 	if ok, err := c.Owns(ctx, role, d); ok || err != nil {
 		return err
 	}
-	return pgerror.New(pgerrcode.InsufficientPrivilege, "must be owner of %s %s", kindWord(d.Kind()), d.Head().Name)
+	return pgerror.New(pgerrcode.InsufficientPrivilege, "must be owner of %s %s", Word(d), d.Head().Name)
 }
 
 func kindWord(k Kind) string {

@@ -304,6 +304,15 @@ func relationOf(d Descriptor, schemaName string, e Entry) *Relation {
 // ResolveTable finds a table by name, or fails as PostgreSQL does when it is missing
 // (42P01) or something else (42809). Position is the name's, for the error.
 func (c *Collection) ResolveTable(ctx context.Context, p Path, schema, name string, position int) (*Table, error) {
+	t, err := c.ResolveStored(ctx, p, schema, name, position)
+	if err == nil && t.Materialized != nil {
+		return nil, pgerror.New(pgerrcode.WrongObjectType, "%q is not a table", name).At(position)
+	}
+	return t, err
+}
+
+// ResolveStored is ResolveTable that also finds materialized views.
+func (c *Collection) ResolveStored(ctx context.Context, p Path, schema, name string, position int) (*Table, error) {
 	r, err := c.ResolveRelation(ctx, p, schema, name)
 	switch {
 	case err != nil:

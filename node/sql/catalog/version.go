@@ -32,6 +32,8 @@ func NeedsVersion(d Descriptor) string {
 
 func (t *Table) needsVersion() string {
 	switch {
+	case t.Materialized != nil:
+		return "a materialized view"
 	case len(t.ReferencedBy) > 0, slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Kind == ForeignKeyConstraint }):
 		return "a foreign key"
 	case slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Deferrable }):

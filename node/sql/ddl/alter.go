@@ -51,12 +51,23 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	switch {
 	case rel.Sequence != nil || rel.Index != nil:
 		return x.alterOther(ctx, rel, s)
-	case rel.Table == nil:
+	case rel.Table == nil && rel.View == nil:
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a table", name)
 	case s.Objtype == ast.ObjectType_OBJECT_INDEX:
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not an index", name)
 	case s.Objtype == ast.ObjectType_OBJECT_SEQUENCE:
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", name)
+	}
+	if err := checkRelationKind(rel, s.Objtype); err != nil {
+		return err
+	}
+	if rel.View != nil {
+		return x.alterView(ctx, rel.View, s)
+	}
+	if isMaterialized(rel) {
+		if err := checkMaterializedCommands(rel.Table, s); err != nil {
+			return err
+		}
 	}
 	if err := x.noPendingChecks(ctx, rel.Table, "ALTER TABLE"); err != nil {
 		return err

@@ -87,6 +87,9 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 	if err := storable(c.Name, oid); err != nil {
 		return err
 	}
+	if err := a.refuseViewed(ctx, c); err != nil {
+		return err
+	}
 	to := catalog.TypeRef{OID: oid, Mod: mod}
 	if to == c.Type && def.RawDefault == nil {
 		return nil

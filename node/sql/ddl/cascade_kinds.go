@@ -24,7 +24,7 @@ func (x *Executor) describe(ctx context.Context, d catalog.Descriptor, o catalog
 	if err != nil {
 		return "", err
 	}
-	whole := catalog.KindWord(d.Kind()) + " " + name
+	whole := catalog.Word(d) + " " + name
 	if t != nil {
 		return describePart(t, o, whole), nil
 	}

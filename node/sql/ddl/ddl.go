@@ -20,6 +20,8 @@ type Executor struct {
 	Checks  RowChecks  // may be nil for DROP
 	Env     *types.Env // of the session, to read values of options
 	Clients Clients    // nil: nobody is connected
+	// DefineView binds the query of a view (bind.DefineView).
+	DefineView func(ctx context.Context, query *ast.Node) (*catalog.View, error)
 	// NoticeDetail sends a notice with a detail. If it is nil, the detail is left out.
 	NoticeDetail func(message, detail string)
 	// RowExprs is needed only for indexes that are not plain, and for generated columns.
@@ -150,9 +152,7 @@ func statement(n *ast.Node) (runner, string, bool) {
 	case *ast.Node_AlterDefaultPrivilegesStmt:
 		return unsupported("ALTER DEFAULT PRIVILEGES is not supported yet"), "", true
 	case *ast.Node_ViewStmt:
-		return unsupported("CREATE VIEW is not supported yet"), "", true
-	case *ast.Node_CreateTableAsStmt:
-		return unsupported("CREATE TABLE AS is not supported yet"), "", true
+		return func(x *Executor, ctx context.Context) error { return x.createView(ctx, s.ViewStmt) }, "CREATE VIEW", true
 	case *ast.Node_CreateFunctionStmt:
 		return unsupported("CREATE FUNCTION is not supported yet"), "", true
 	case *ast.Node_CreateTrigStmt:

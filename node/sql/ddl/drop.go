@@ -24,7 +24,7 @@ func (x *Executor) drop(ctx context.Context, s *ast.DropStmt) error {
 	switch s.RemoveType {
 	case ast.ObjectType_OBJECT_SCHEMA:
 		return x.dropSchemas(ctx, s, cascade)
-	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW:
+	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW, ast.ObjectType_OBJECT_MATVIEW:
 		return x.dropRelations(ctx, s)
 	}
 	word := strings.ToLower(objectWord(s.RemoveType))
@@ -123,6 +123,8 @@ func rightKind(r *catalog.Relation, want ast.ObjectType, name, word string) erro
 		got, hint = "INDEX", "Use DROP INDEX to remove an index."
 	case r.Sequence != nil:
 		got, hint = "SEQUENCE", "Use DROP SEQUENCE to remove a sequence."
+	case isMaterialized(r):
+		got, hint = "MATERIALIZED VIEW", "Use DROP MATERIALIZED VIEW to remove a materialized view."
 	case r.Table != nil:
 		got, hint = "TABLE", "Use DROP TABLE to remove a table."
 	default:
@@ -223,7 +225,7 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 		if err != nil {
 			return err
 		}
-		t, err := cat.ResolveTable(ctx, x.Session.Path(), schema, name, x.Session.Position(r.Location))
+		t, err := cat.ResolveTable(ctx, x.Session.Path(), schema, name, 0)
 		if err != nil {
 			return err
 		}

@@ -164,7 +164,7 @@ func (b *tableBuilder) referencedTable(ctx context.Context, name *ast.RangeVar) 
 		return nil, pgerror.New(pgerrcode.WrongObjectType, "\"%s\" is an index", relname)
 	case rel.Virtual != "":
 		return nil, pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied: \"%s\" is a system catalog", relname)
-	case rel.Table == nil:
+	case rel.Table == nil || isMaterialized(rel):
 		return nil, pgerror.New(pgerrcode.WrongObjectType, "referenced relation \"%s\" is not a table", relname)
 	}
 	if err := mayRefer(b.t.Persistence, rel.Table.Persistence); err != nil {

@@ -148,7 +148,7 @@ func (x *Executor) grantTargets(ctx context.Context, s *ast.GrantStmt) ([]catalo
 				if s.Objtype == ast.ObjectType_OBJECT_SEQUENCE {
 					want = catalog.KindSequence
 				}
-				if d.Head().Schema == sch.ID && d.Kind() == want {
+				if d.Head().Schema == sch.ID && (d.Kind() == want || d.Kind() == catalog.KindView && want == catalog.KindTable) {
 					out = append(out, d)
 				}
 			}
@@ -165,10 +165,8 @@ func (x *Executor) grantTargets(ctx context.Context, s *ast.GrantStmt) ([]catalo
 			switch {
 			case rel.Index != nil:
 				return nil, pgerror.New(pgerrcode.WrongObjectType, "%q is an index", rel.Index.Name)
-			case rel.Table != nil && s.Objtype == ast.ObjectType_OBJECT_TABLE:
-				out = append(out, rel.Table)
-			case rel.Sequence != nil:
-				out = append(out, rel.Sequence)
+			case rel.Sequence != nil || s.Objtype == ast.ObjectType_OBJECT_TABLE:
+				out = append(out, descriptorOf(rel))
 			default:
 				return nil, pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", o.GetRangeVar().Relname)
 			}

@@ -19,7 +19,7 @@ func (x *Executor) createIndex(ctx context.Context, s *ast.IndexStmt) error {
 	if err != nil {
 		return err
 	}
-	t, err := cat.ResolveTable(ctx, x.Session.Path(), schema, name, x.Session.Position(s.Relation.Location))
+	t, err := cat.ResolveStored(ctx, x.Session.Path(), schema, name, x.Session.Position(s.Relation.Location))
 	if err != nil {
 		return err
 	}

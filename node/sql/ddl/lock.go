@@ -40,6 +40,13 @@ func (x *Executor) lockForDrop(ctx context.Context, r *catalog.Relation) (err er
 		r.Sequence, err = lockRelation(ctx, cat, r.Sequence)
 		return err
 	}
+	if r.View != nil {
+		if err := x.mayDrop(ctx, r.View); err != nil {
+			return err
+		}
+		r.View, err = lockRelation(ctx, cat, r.View)
+		return err
+	}
 	if r.Table == nil || r.Index != nil {
 		return nil
 	}

@@ -3,6 +3,7 @@ package ddl
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -34,7 +35,7 @@ func (x *Executor) comment(ctx context.Context, s *ast.CommentStmt) error {
 func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog.Comment) (catalog.Descriptor, error) {
 	parts := list(s.Object.GetList().GetItems())
 	switch s.Objtype {
-	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW:
+	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW, ast.ObjectType_OBJECT_MATVIEW:
 		schema, name, err := x.qualified(parts)
 		if err != nil {
 			return nil, err
@@ -46,14 +47,11 @@ func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog
 		if rel == nil {
 			return nil, catalog.NoRelation(schema, name)
 		}
-		if err := rightKind(rel, s.Objtype, name, catalogWord(s.Objtype)); err != nil {
+		if err := rightKind(rel, s.Objtype, name, strings.ToLower(objectWord(s.Objtype))); err != nil {
 			return nil, err
 		}
 		c.ClassOID, c.Object = catalog.ClassOIDRelation, uint32(rel.ID())
-		if rel.Sequence != nil {
-			return rel.Sequence, nil
-		}
-		return rel.Table, nil
+		return descriptorOf(rel), nil
 	case ast.ObjectType_OBJECT_COLUMN, ast.ObjectType_OBJECT_TABCONSTRAINT:
 		if len(parts) < 2 {
 			return nil, pgerror.New(pgerrcode.SyntaxError, "column name must be qualified")
@@ -62,6 +60,11 @@ func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog
 		schema, name, err := x.qualified(parts[:len(parts)-1])
 		if err != nil {
 			return nil, err
+		}
+		if s.Objtype == ast.ObjectType_OBJECT_COLUMN {
+			if view, err := x.commentedColumn(ctx, schema, name, last, c); view != nil || err != nil {
+				return view, err
+			}
 		}
 		t, err := x.Session.Catalog().ResolveTable(ctx, x.Session.Path(), schema, name, 0)
 		if err != nil {
@@ -108,18 +111,6 @@ func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog
 		return nil, x.mayManageRoles(r, "alter superusers")
 	}
 	return nil, pgerror.New(pgerrcode.FeatureNotSupported, "COMMENT ON %s is not supported yet", objectWord(s.Objtype))
-}
-
-func catalogWord(t ast.ObjectType) string {
-	switch t {
-	case ast.ObjectType_OBJECT_SEQUENCE:
-		return "sequence"
-	case ast.ObjectType_OBJECT_INDEX:
-		return "index"
-	case ast.ObjectType_OBJECT_VIEW:
-		return "view"
-	}
-	return "table"
 }
 
 // vacuum runs VACUUM and ANALYZE. Old versions are collected in the background, so that

@@ -97,6 +97,8 @@ func checkRelationKind(rel *catalog.Relation, kind ast.ObjectType) error {
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", name)
 	case kind == ast.ObjectType_OBJECT_VIEW && rel.View == nil:
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a view", name)
+	case kind == ast.ObjectType_OBJECT_MATVIEW && !isMaterialized(rel):
+		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a materialized view", name)
 	}
 	return nil
 }

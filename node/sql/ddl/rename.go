@@ -37,7 +37,7 @@ func renamedObject(s *ast.RenameStmt) ast.ObjectType {
 func (x *Executor) rename(ctx context.Context, s *ast.RenameStmt) error {
 	to := x.name(s.Newname)
 	switch s.RenameType {
-	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW:
+	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW, ast.ObjectType_OBJECT_MATVIEW:
 		return x.renameRelation(ctx, s, to)
 	case ast.ObjectType_OBJECT_COLUMN:
 		return x.renameColumn(ctx, s, to)
@@ -68,7 +68,7 @@ func (x *Executor) relationOf(ctx context.Context, r *ast.RangeVar, missingOK bo
 			x.notice(pgerrcode.UndefinedTable, "relation %q does not exist, skipping", name)
 			return nil, nil
 		}
-		return nil, catalog.NoRelation(schema, name).At(x.Session.Position(r.Location))
+		return nil, catalog.NoRelation(schema, name)
 	}
 	if rel.Virtual != "" {
 		return nil, pgerror.New(pgerrcode.InsufficientPrivilege, "permission denied: %q is a system catalog", name)
@@ -87,13 +87,7 @@ func (x *Executor) renameRelation(ctx context.Context, s *ast.RenameStmt, to str
 	if rel.Index != nil {
 		return x.renameIndex(ctx, rel.Table, rel.Index.ID, to)
 	}
-	var d catalog.Descriptor = rel.Table
-	if rel.Sequence != nil {
-		d = rel.Sequence
-	} else if rel.Table == nil {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "views are not supported yet")
-	}
-	return x.renameTo(ctx, d, to, pgerrcode.DuplicateTable, "relation")
+	return x.renameTo(ctx, descriptorOf(rel), to, pgerrcode.DuplicateTable, "relation")
 }
 
 func (x *Executor) renameTo(ctx context.Context, d catalog.Descriptor, to, code, what string) error {
@@ -101,7 +95,7 @@ func (x *Executor) renameTo(ctx context.Context, d catalog.Descriptor, to, code,
 	if err := cat.CheckOwner(ctx, x.Session.User().ID, d); err != nil {
 		return err
 	}
-	if d.Kind() == catalog.KindTable || d.Kind() == catalog.KindSequence {
+	if catalog.NameOf(d).Class == catalog.ClassRelation {
 		if _, err := lockRelation(ctx, cat, d); err != nil {
 			return err
 		}
@@ -161,6 +155,9 @@ func (x *Executor) renameColumn(ctx context.Context, s *ast.RenameStmt, to strin
 	rel, err := x.relationOf(ctx, s.Relation, s.MissingOk)
 	if err != nil || rel == nil {
 		return err
+	}
+	if rel.View != nil {
+		return x.renameViewColumn(ctx, rel.View, s.Subname, to)
 	}
 	if rel.Table == nil || rel.Index != nil {
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a table", s.Relation.Relname)
@@ -375,6 +372,10 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 			return nil
 		}
 		return x.moveTo(ctx, rel.Sequence, id)
+	case rel.View != nil && rel.View.Schema == id:
+		return nil
+	case rel.View != nil:
+		return x.moveTo(ctx, rel.View, id)
 	case rel.Table == nil || rel.Index != nil:
 		return pgerror.New(pgerrcode.WrongObjectType, "%q is not a table", s.Relation.Relname)
 	}

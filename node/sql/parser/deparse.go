@@ -1,10 +1,13 @@
 package parser
 
 import (
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
 	pg "github.com/pganalyze/pg_query_go/v6"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
@@ -35,10 +38,49 @@ func ParseExpr(text string) (*ast.Node, error) {
 func DeparseExpr(n *ast.Node) (string, error) {
 	target := &ast.Node{Node: &ast.Node_ResTarget{ResTarget: &ast.ResTarget{Val: n}}}
 	sel := &ast.SelectStmt{TargetList: []*ast.Node{target}, LimitOption: ast.LimitOption_LIMIT_OPTION_DEFAULT, Op: ast.SetOperation_SETOP_NONE}
-	tree := &pg.ParseResult{Version: grammarVersion, Stmts: []*pg.RawStmt{{Stmt: &ast.Node{Node: &ast.Node_SelectStmt{SelectStmt: sel}}}}}
-	text, err := pg.Deparse(tree)
+	text, err := Deparse(&ast.Node{Node: &ast.Node_SelectStmt{SelectStmt: sel}})
+	return strings.TrimPrefix(text, "SELECT "), err
+}
+
+// Deparse prints a statement as SQL.
+func Deparse(n *ast.Node) (string, error) {
+	return pg.Deparse(&pg.ParseResult{Version: grammarVersion, Stmts: []*pg.RawStmt{{Stmt: n}}})
+}
+
+// DeparseExactly is Deparse for text that is stored. It fails with 0A000 unless the text parses to the same tree:
+// a pair of parentheses that the library leaves out would change results.
+func DeparseExactly(n *ast.Node) (string, error) {
+	text, err := Deparse(n)
 	if err != nil {
 		return "", err
 	}
-	return strings.TrimPrefix(text, "SELECT "), nil
+	if sts, err := Parse(text); err != nil || len(sts) != 1 || !proto.Equal(essence(n), essence(sts[0].Node)) {
+		return "", pgerror.New(pgerrcode.FeatureNotSupported, "this query cannot be stored").
+			WithDetail("Its text would be: %s", text)
+	}
+	return text, nil
+}
+
+// essence returns a copy of a tree without what only tells how it was written.
+func essence(n *ast.Node) *ast.Node {
+	n = proto.CloneOf(n)
+	ast.Walk(n, func(m proto.Message) {
+		r := m.ProtoReflect()
+		for _, name := range []protoreflect.Name{"location", "funcformat", "row_format"} {
+			if field := r.Descriptor().Fields().ByName(name); field != nil {
+				r.Clear(field)
+			}
+		}
+		// AND and OR are associative.
+		if e, ok := m.(*ast.BoolExpr); ok && e.Boolop != ast.BoolExprType_NOT_EXPR {
+			for i := 0; i < len(e.Args); {
+				if inner := e.Args[i].GetBoolExpr(); inner.GetBoolop() == e.Boolop {
+					e.Args = slices.Replace(e.Args, i, i+1, inner.Args...)
+				} else {
+					i++
+				}
+			}
+		}
+	})
+	return n
 }

@@ -460,8 +460,9 @@ func (f *Functions) Definition(kind builtins.Definition, object types.OID, colum
 			}
 		}
 	case builtins.ViewDef:
-		if v, ok := s.byID[id].(*catalog.View); ok {
-			return v.Query, true, nil
+		if d := s.byID[id]; queryOf(d) != "" {
+			text, err := s.viewDef(d, f.Query.Path)
+			return text, true, err
 		}
 	case builtins.SerialSequence:
 		t, ok := s.byID[id].(*catalog.Table)
@@ -509,12 +510,14 @@ func (f *Functions) Column(tableOID types.OID, name string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	t, ok := s.byID[catalog.ID(tableOID)].(*catalog.Table)
-	if !ok {
+	d := s.byID[catalog.ID(tableOID)]
+	if d == nil || d.Kind() != catalog.KindTable && d.Kind() != catalog.KindView {
 		return 0, pgerror.New(pgerrcode.UndefinedTable, "relation with OID %d does not exist", tableOID)
 	}
-	if c := t.ColumnByName(name); c != nil {
-		return int(c.ID), nil
+	for _, c := range catalog.ColumnsOf(d) {
+		if c.Name == name {
+			return int(c.ID), nil
+		}
 	}
-	return 0, missing(t.Name)
+	return 0, missing(d.Head().Name)
 }

@@ -119,7 +119,16 @@ func (s *scan) tableGrants(public bool) error {
 		return err
 	}
 	db := snap.databaseName()
+	var relations []catalog.Descriptor
 	for _, t := range snap.tables {
+		if t.Materialized == nil {
+			relations = append(relations, t)
+		}
+	}
+	for _, v := range snap.views {
+		relations = append(relations, v)
+	}
+	for _, t := range relations {
 		for _, a := range catalog.EffectiveACL(t) {
 			if !superuser && !enabled[a.Grantor] && !enabled[a.Grantee] && !(public && a.Grantee == 0) {
 				continue
@@ -133,8 +142,8 @@ func (s *scan) tableGrants(public bool) error {
 			}
 			for _, p := range a.Privs.Names() {
 				grantable := owns || a.Options&catalog.ParsePrivilege(p) != 0
-				if err := s.row("grantor", snap.roleName(a.Grantor), "grantee", grantee, "table_catalog", db, "table_schema", snap.schemaName(t.Schema),
-					"table_name", t.Name, "privilege_type", p, "is_grantable", grantable, "with_hierarchy", p == "SELECT"); err != nil {
+				if err := s.row("grantor", snap.roleName(a.Grantor), "grantee", grantee, "table_catalog", db, "table_schema", snap.schemaName(t.Head().Schema),
+					"table_name", t.Head().Name, "privilege_type", p, "is_grantable", grantable, "with_hierarchy", p == "SELECT"); err != nil {
 					return err
 				}
 			}

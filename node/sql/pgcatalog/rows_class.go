@@ -23,6 +23,7 @@ func init() {
 		"pg_group": pgGroup, "pg_auth_members": pgAuthMembers, "pg_settings": pgSettings, "pg_description": pgDescription,
 		"pg_shdescription": pgShdescription, "pg_depend": pgDepend, "pg_extension": pgExtension, "pg_init_privs": pgInitPrivs, "pg_tables": pgTables, "pg_indexes": pgIndexes,
 		"pg_sequences": pgSequences, "pg_views": pgViews, "pg_stat_activity": pgStatActivity, "pg_locks": pgLocks,
+		"pg_rewrite": pgRewrite, "pg_matviews": pgMatviews,
 		"pg_cursors": pgCursors,
 
 		"pg_stat_all_tables": statTables(true), "pg_stat_user_tables": statTables(false),
@@ -59,7 +60,7 @@ func pgClass(s *scan) error {
 		}
 	}
 	for _, v := range snap.views {
-		if err := s.class(v.ID, v.Name, v.Schema, v.Owner, 'v', 0, len(v.Columns), "relhasrules", true); err != nil {
+		if err := s.viewClass(snap, v); err != nil {
 			return err
 		}
 	}
@@ -115,7 +116,11 @@ func (s *scan) tableRow(snap *snapshot, t *catalog.Table) error {
 	if len(t.Options) > 0 {
 		opts = t.Options
 	}
-	return s.class(t.ID, t.Name, t.Schema, t.Owner, 'r', heapAM, int(t.NextColumn)-1,
+	kind, m := byte('r'), t.Materialized
+	if m != nil {
+		kind = 'm'
+	}
+	return s.class(t.ID, t.Name, t.Schema, t.Owner, kind, heapAM, int(t.NextColumn)-1, "relhasrules", m != nil, "relispopulated", m == nil || m.Populated,
 		"relpersistence", byte(t.Persistence), "relpages", pages, "reltuples", tuples, "reloptions", opts,
 		"relhasindex", len(indexes(t)) > 0, "relchecks", checks, "relhastriggers", hasTriggers(t), "relacl", s.acls(snap, t.ACL))
 }
@@ -139,7 +144,7 @@ func (s *scan) class(id catalog.ID, name string, schema, owner catalog.ID, kind 
 		return nil
 	}
 	ident := byte('d')
-	if catalog.VirtualSchemaName(schema) != "" || kind != 'r' {
+	if catalog.VirtualSchemaName(schema) != "" || kind != 'r' && kind != 'm' {
 		ident = 'n'
 	}
 	filenode := id
@@ -186,6 +191,16 @@ func pgAttribute(s *scan) error {
 				if err := s.attribute(ix.ID, i+1, &c); err != nil {
 					return err
 				}
+			}
+		}
+	}
+	for _, v := range snap.views {
+		if skip(v.ID) {
+			continue
+		}
+		for i := range v.Columns {
+			if err := s.attribute(v.ID, i+1, &v.Columns[i]); err != nil {
+				return err
 			}
 		}
 	}

@@ -25,6 +25,8 @@ func (s *snapshot) address(o catalog.Object) (address, bool) {
 		return address{int64(catalog.ClassOIDConstraint), int64(o.Sub), 0}, true
 	case catalog.PartIndex:
 		return address{int64(catalog.ClassOIDRelation), int64(o.Sub), 0}, true
+	case catalog.PartQuery:
+		return address{classOIDRewrite, int64(o.ID), 0}, true
 	case catalog.PartTrigger:
 		return address{classOIDTrigger, int64(o.Sub), 0}, true
 	}
@@ -36,7 +38,11 @@ const classOIDTrigger = 2620
 // graphRows emits the dependency graph as rows of pg_depend.
 func (s *scan) graphRows(snap *snapshot) error {
 	for _, id := range slices.Sorted(maps.Keys(snap.byID)) {
-		for _, e := range catalog.Dependencies(snap.byID[id]) {
+		edges := catalog.Dependencies(snap.byID[id])
+		if queryOf(snap.byID[id]) != "" {
+			edges = append(edges, catalog.Dependency{From: catalog.Object{ID: id, Part: catalog.PartQuery}, On: catalog.Whole(id), Kind: catalog.DependInternal})
+		}
+		for _, e := range edges {
 			from, _ := snap.address(e.From)
 			if on, ok := snap.address(e.On); ok {
 				if err := s.dependRow(from, on, e.Kind); err != nil {

@@ -67,7 +67,7 @@ func infoTables(s *scan) error {
 		}
 	}
 	for _, t := range snap.tables {
-		if s.skips("table_name", t.Name) {
+		if t.Materialized != nil || s.skips("table_name", t.Name) {
 			continue
 		}
 		ok, err := s.may(t)
@@ -80,12 +80,9 @@ func infoTables(s *scan) error {
 			}
 		}
 	}
-	for _, v := range snap.views {
-		if err := emit(snap.schemaName(v.Schema), v.Name, "VIEW", false); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.eachView(snap, "table_name", func(v *catalog.View) error {
+		return emit(snap.schemaName(v.Schema), v.Name, "VIEW", snap.insertable(v))
+	})
 }
 
 // may reports whether the user may do anything at all with a table.
@@ -112,7 +109,7 @@ func infoColumns(s *scan) error {
 		}
 	}
 	for _, t := range snap.tables {
-		if s.skips("table_name", t.Name) {
+		if t.Materialized != nil || s.skips("table_name", t.Name) {
 			continue
 		}
 		ok, err := s.may(t)
@@ -128,7 +125,15 @@ func infoColumns(s *scan) error {
 			}
 		}
 	}
-	return nil
+	return s.eachView(snap, "table_name", func(v *catalog.View) error {
+		for i := range v.Columns {
+			c := &v.Columns[i]
+			if err := s.infoColumn(snap, snap.schemaName(v.Schema), v.Name, i+1, c, snap.updatable(v, c.ID)); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }
 
 func (s *scan) infoColumn(snap *snapshot, schema, table string, num int, c *catalog.Column, updatable bool) error {
@@ -423,12 +428,7 @@ func infoViews(s *scan) error {
 			}
 		}
 	}
-	for _, v := range snap.views {
-		if err := emit(snap.schemaName(v.Schema), v.Name); err != nil {
-			return err
-		}
-	}
-	return nil
+	return s.eachView(snap, "table_name", func(v *catalog.View) error { return s.infoView(snap, v) })
 }
 
 func infoEnabledRoles(s *scan) error {

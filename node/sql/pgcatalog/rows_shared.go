@@ -218,6 +218,9 @@ func pgTables(s *scan) error {
 		}
 	}
 	for _, t := range snap.tables {
+		if t.Materialized != nil {
+			continue
+		}
 		if err := s.row("schemaname", snap.schemaName(t.Schema), "tablename", t.Name, "tableowner", snap.roleName(t.Owner),
 			"hasindexes", len(indexes(t)) > 0, "hasrules", false, "hastriggers", hasTriggers(t), "rowsecurity", false); err != nil {
 			return err
@@ -292,7 +295,14 @@ func pgViews(s *scan) error {
 		}
 	}
 	for _, v := range snap.views {
-		if err := s.row("schemaname", snap.schemaName(v.Schema), "viewname", v.Name, "viewowner", snap.roleName(v.Owner), "definition", v.Query); err != nil {
+		if s.skips("viewname", v.Name) {
+			continue
+		}
+		text, err := snap.viewDef(v, s.q.Path)
+		if err != nil {
+			return err
+		}
+		if err := s.row("schemaname", snap.schemaName(v.Schema), "viewname", v.Name, "viewowner", snap.roleName(v.Owner), "definition", text); err != nil {
 			return err
 		}
 	}

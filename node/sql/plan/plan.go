@@ -46,6 +46,8 @@ type Context struct {
 	NoParams bool
 	// Literal is bind.Options.Literal.
 	Literal func(location int32, t types.OID, v types.Datum)
+	// Stored is bind.Options.Stored.
+	Stored bool
 	// Memory is bind.Options.Memory.
 	Memory builtins.Memory
 	// Variables is bind.Options.Variables.
@@ -54,7 +56,7 @@ type Context struct {
 
 // bindOptions returns what the binder gets of it.
 func (pc *Context) bindOptions() bind.Options {
-	return bind.Options{Catalog: pc.Catalog, Env: pc.Env, Literal: pc.Literal, Memory: pc.Memory, Variables: pc.Variables}
+	return bind.Options{Catalog: pc.Catalog, Stored: pc.Stored, Env: pc.Env, Literal: pc.Literal, Memory: pc.Memory, Variables: pc.Variables}
 }
 
 // Plan is a bound and optimized statement. It is immutable, and may be run any number of
@@ -155,6 +157,11 @@ func Prepare(ctx context.Context, pc Context, st *parser.Statement, paramTypes [
 		p.Columns = []logical.Column{{Name: "QUERY PLAN", Typ: t, Mod: -1}}
 	}
 	return p, nil
+}
+
+// DefineView binds the query of a new view: see bind.DefineView.
+func DefineView(ctx context.Context, pc Context, st *parser.Statement) (*catalog.View, error) {
+	return bind.DefineView(ctx, st, pc.bindOptions())
 }
 
 func explainOptions(st *parser.Statement, e *ast.ExplainStmt) (*ExplainOptions, error) {

@@ -242,7 +242,7 @@ func (s *Session) tablesOf(ctx context.Context, st *parser.Statement) ([]keys.Sp
 	view := s.catalogView()
 	var out []keys.Span
 	for _, rv := range refs {
-		t, err := view.ResolveTable(ctx, s.catalogPath(), rv.Schemaname, rv.Relname, 0)
+		t, err := view.ResolveStored(ctx, s.catalogPath(), rv.Schemaname, rv.Relname, 0)
 		var pe *pgerror.Error
 		if errors.As(err, &pe) {
 			continue // binding tells

@@ -35,6 +35,8 @@ type command struct {
 	schema bool
 	// latest: it reads the present, at every isolation level; see txn.Txn.Latest.
 	latest bool
+	// fills: it changes the catalog as of now, and then runs a query; see fill.go.
+	fills bool
 	// alone: it can't run inside a transaction block.
 	alone string
 }
@@ -43,6 +45,9 @@ type command struct {
 func (s *Session) command(st *parser.Statement) *command {
 	if st.Atoll != nil {
 		return s.atollCommand(st)
+	}
+	if c := s.fillCommand(st); c != nil {
+		return c
 	}
 	noRows := func(f func(ctx context.Context) (string, error)) *command {
 		return &command{run: func(ctx context.Context, _ frontend.RowWriter) (string, error) { return f(ctx) }}

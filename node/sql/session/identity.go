@@ -114,10 +114,8 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 		if err := s.loadRole(ctx); err != nil {
 			return "", err
 		}
-		x := &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
-			ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s}}
 		defer s.opens(st)()
-		return x.Execute(s.catalogView().WithSteps(ctx), st.Node)
+		return s.executor(st).Execute(s.catalogView().WithSteps(ctx), st.Node)
 	}
 	return c
 }
@@ -127,4 +125,11 @@ func (s *Session) noticeDetail(message, detail string) {
 	if least := s.vars.raw("client_min_messages"); least != "warning" && least != "error" {
 		s.notify.Notice(&frontend.Notice{Severity: "NOTICE", Code: pgerrcode.SuccessfulCompletion, Message: message, Detail: detail})
 	}
+}
+
+// executor returns what runs a statement that defines something.
+func (s *Session) executor(st *parser.Statement) *ddl.Executor {
+	return &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
+		ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s},
+		DefineView: definer{s, st}.defineView}
 }

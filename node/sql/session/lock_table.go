@@ -64,6 +64,11 @@ func (s *Session) lockTables(ctx context.Context, n *ast.LockStmt) error {
 // back: the commit fails if the lock was lost.
 func (s *Session) lockTable(ctx context.Context, r *ast.RangeVar, mode catalog.LockMode) error {
 	view := s.catalogView()
+	if rel, err := view.ResolveRelation(ctx, s.catalogPath(), r.Schemaname, r.Relname); err != nil {
+		return err
+	} else if rel != nil && rel.View != nil {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "LOCK of a view is not supported yet").WithHint("Lock the view's tables.")
+	}
 	use := func() (*catalog.Table, error) {
 		t, err := view.ResolveTable(ctx, s.catalogPath(), r.Schemaname, r.Relname, 0)
 		if err != nil || mode == catalog.AccessShare {

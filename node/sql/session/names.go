@@ -28,7 +28,13 @@ func (r relations) Relation(ctx context.Context, database, schema, name string) 
 	}
 	path := r.s.catalogPath()
 	path.Searched = r.searched
-	rel, err := r.s.catalogView().ResolveRelation(ctx, path, schema, name)
+	var rel *catalog.Relation
+	var err error
+	if id := catalog.PinnedID(schema); id != 0 {
+		rel, err = r.s.catalogView().PinnedRelation(ctx, path.Database, id)
+	} else {
+		rel, err = r.s.catalogView().ResolveRelation(ctx, path, schema, name)
+	}
 	if err != nil || rel == nil {
 		return nil, err
 	}

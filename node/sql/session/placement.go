@@ -356,7 +356,7 @@ func (s *Session) placementObject(ctx context.Context, st *parser.Statement, p *
 		}
 		return policies.Object{Database: int64(db.ID)}, db, nil
 	case parser.PlacementOfTable:
-		t, err := view.ResolveTable(ctx, s.catalogPath(), p.Relation.Schemaname, p.Relation.Relname, st.Position(p.Relation.Location))
+		t, err := view.ResolveStored(ctx, s.catalogPath(), p.Relation.Schemaname, p.Relation.Relname, st.Position(p.Relation.Location))
 		if err != nil {
 			return policies.Object{}, nil, err
 		}

@@ -27,6 +27,7 @@ type prepared struct {
 	paramTypes []types.OID // as the client fixed them; nil: there can be none
 	cmd        *command
 	planned
+	final     bool      // it was planned for the statement at hand, and must not be planned again
 	nested    bool      // a routine runs it
 	variables variables // of that routine; nil: there are none
 

@@ -1,7 +1,9 @@
 package session
 
 import (
+	"cmp"
 	"context"
+	"slices"
 
 	"github.com/jackc/pgerrcode"
 
@@ -64,12 +66,12 @@ func (s *Session) sessionUser(ctx context.Context) string {
 
 // checkAccess refuses what the current role may not do. REQUIRES: loadRole ran.
 func (s *Session) checkAccess(ctx context.Context, access []bind.Access) error {
-	if s.role.Superuser || len(access) == 0 {
+	if len(access) == 0 || s.role.Superuser && !slices.ContainsFunc(access, func(a bind.Access) bool { return a.As != 0 }) {
 		return nil
 	}
 	rights := s.rights()
 	for _, a := range access {
-		if err := rights.CheckCurrent(ctx, s.roleID, a.Object, a.Needs); err != nil {
+		if err := rights.CheckCurrent(ctx, cmp.Or(a.As, s.roleID), a.Object, a.Needs); err != nil {
 			return err
 		}
 	}

@@ -143,6 +143,9 @@ func errChangedResult() error {
 
 func (p *prepared) fresh(ctx context.Context) (bool, error) {
 	s := p.s
+	if p.final {
+		return true, nil
+	}
 	if p.plan.Frozen || p.path != s.namePath() {
 		return false, nil
 	}
@@ -158,9 +161,9 @@ func (p *prepared) fresh(ctx context.Context) (bool, error) {
 		}
 	}
 	for _, a := range p.plan.Access {
-		if was, ok := a.Object.(*catalog.Sequence); ok { // SELECT FROM a sequence
-			now, err := view.Sequence(ctx, was.ID)
-			if err != nil || now == nil || now.Version != was.Version || now.ModTime != was.ModTime {
+		if was := a.Object.Head(); a.Object.Kind() != catalog.KindTable { // a view, for instance
+			now, err := view.Get(ctx, was.ID)
+			if err != nil || now == nil || now.Head().Version != was.Version || now.Head().ModTime != was.ModTime {
 				return false, err
 			}
 		}

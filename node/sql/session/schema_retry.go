@@ -14,7 +14,7 @@ import (
 // statementSavepoint sets a savepoint if the command may need one to run again. Otherwise it returns nil.
 func (s *Session) statementSavepoint(cmd *command) *savepoint {
 	first := s.tx.statements == 0 && len(s.tx.savepoints) == 0
-	if cmd == nil || !cmd.latest || first || s.tx.isolation != kv.ReadCommitted {
+	if cmd == nil || !cmd.latest && !cmd.fills || first || s.tx.isolation != kv.ReadCommitted {
 		return nil
 	}
 	return &savepoint{token: s.kvTxn().Savepoint(), locked: s.catalogView().Savepoint(), session: s.sessionPoint()}

@@ -180,7 +180,7 @@ func (s *Session) splitObject(ctx context.Context, st *parser.Statement, n *pars
 	if n.Index {
 		return s.index(ctx, st, n.Relation)
 	}
-	t, err := s.catalogView().ResolveTable(ctx, s.catalogPath(), n.Relation.Schemaname, n.Relation.Relname, st.Position(n.Relation.Location))
+	t, err := s.catalogView().ResolveStored(ctx, s.catalogPath(), n.Relation.Schemaname, n.Relation.Relname, st.Position(n.Relation.Location))
 	if err != nil {
 		return nil, nil, err
 	}

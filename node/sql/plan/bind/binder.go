@@ -57,6 +57,8 @@ type Options struct {
 	Variables Variables
 	// Uses, if set, collects the objects that the statement uses.
 	Uses *Uses
+	// Stored says that the statement is the stored query of a view.
+	Stored bool
 	// written keeps expressions as they were written: nothing is computed, and nothing can be. See Definition.
 	written bool
 }
@@ -70,6 +72,8 @@ type Binder struct {
 	nextID expr.ColID
 	params []types.OID // OIDUnknown: not known yet
 	ctes   []*logical.CTE
+	views  viewState
+	def    *viewDefinition // set while a view is defined
 	// withs is the stack of visible WITH names.
 	withs []withName
 	// topWith is the WITH clause of the statement itself. Only its queries may write.
@@ -107,17 +111,19 @@ type Result struct {
 type Access struct {
 	Object catalog.Descriptor
 	Needs  catalog.Privilege
+	// As is the role that needs the right, such as the owner of a view. 0 is the current role.
+	As catalog.ID
 }
 
 // needs notes a right that the statement takes.
 func (b *Binder) needs(d catalog.Descriptor, p catalog.Privilege) {
 	for i := range b.Result.Access {
-		if a := &b.Result.Access[i]; a.Object.Head().ID == d.Head().ID {
+		if a := &b.Result.Access[i]; a.Object.Head().ID == d.Head().ID && a.As == b.views.as {
 			a.Needs |= p
 			return
 		}
 	}
-	b.Result.Access = append(b.Result.Access, Access{d, p})
+	b.Result.Access = append(b.Result.Access, Access{d, p, b.views.as})
 }
 
 // maxExprDepth bounds recursion; PostgreSQL's is its stack depth limit.
@@ -129,6 +135,7 @@ func New(ctx context.Context, st *parser.Statement, opts Options) *Binder {
 		opts.MaxParams = 65535
 	}
 	b := &Binder{ctx: ctx, st: st, own: st, opts: opts, nextID: 1}
+	b.views.stored = opts.Stored
 	b.Result.Tables = map[catalog.ID]*catalog.Table{}
 	b.Result.Written = map[catalog.ID]*catalog.Table{}
 	for _, t := range opts.ParamTypes {

@@ -29,7 +29,10 @@ func (b *Binder) target(v *ast.RangeVar, verb string, right catalog.Privilege) (
 		case rel.Virtual != nil:
 			return nil, b.errorf(-1, pgerrcode.InsufficientPrivilege, "permission denied for %s %s", "table", v.Relname)
 		}
-		return nil, b.errorf(-1, pgerrcode.ObjectNotInPrerequisiteState, "cannot %s %s \"%s\"", verb, what, v.Relname)
+		return nil, b.errorf(-1, pgerrcode.FeatureNotSupported, "cannot %s %s \"%s\"", verb, what, v.Relname)
+	}
+	if rel.Table.Materialized != nil {
+		return nil, b.errorf(-1, pgerrcode.WrongObjectType, "cannot change materialized view \"%s\"", v.Relname)
 	}
 	b.Result.Written[rel.Table.ID] = rel.Table
 	b.needs(rel.Table, right)

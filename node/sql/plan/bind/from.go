@@ -80,6 +80,9 @@ func (b *Binder) fromItem(n *ast.Node, outer *scope, left []*nsItem) (logical.No
 // relation looks a relation up; 42P01 if there is none.
 func (b *Binder) relation(v *ast.RangeVar) (*Relation, error) {
 	rel, err := b.opts.Catalog.Relation(b.ctx, v.Catalogname, v.Schemaname, v.Relname)
+	if !b.views.stored && catalog.PinnedID(v.Schemaname) != 0 {
+		rel = nil // it would get round USAGE on the schema
+	}
 	var pe *pgerror.Error
 	if errors.As(err, &pe) && pe.Code == pgerrcode.InvalidSchemaName {
 		rel, err = nil, nil // PostgreSQL misses the relation, not its schema
@@ -120,12 +123,27 @@ func (b *Binder) rangeVar(v *ast.RangeVar) (logical.Node, []*nsItem, error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if catalog.PinnedID(v.Schemaname) != 0 {
+		return b.pinnedItem(v, rel)
+	}
+	node, items, err := b.relationItem(v, rel)
+	if err == nil {
+		b.noteRelation(v, rel, items[0])
+	}
+	return node, items, err
+}
+
+// relationItem reads a relation in FROM.
+func (b *Binder) relationItem(v *ast.RangeVar, rel *Relation) (logical.Node, []*nsItem, error) {
 	alias := v.Relname
 	if v.Alias != nil {
 		alias = v.Alias.Aliasname
 	}
 	switch {
 	case rel.Table != nil:
+		if err := b.checkPopulated(rel.Table); err != nil {
+			return nil, nil, err
+		}
 		b.needs(rel.Table, catalog.PrivSelect)
 		scan := b.scan(rel.Table, alias)
 		if err := b.readIndexes(scan); err != nil {
@@ -154,7 +172,7 @@ func (b *Binder) rangeVar(v *ast.RangeVar) (logical.Node, []*nsItem, error) {
 	case rel.Sequence != nil:
 		return b.sequenceScan(v, rel, alias)
 	}
-	return nil, nil, b.unsupported(v.Location, "reading a view")
+	return b.viewScan(v, rel, alias)
 }
 
 // sequenceScan reads a sequence as a table: SELECT last_value FROM s.
@@ -410,7 +428,9 @@ func (b *Binder) join(v *ast.JoinExpr, outer *scope, left []*nsItem) (logical.No
 	items := sc.items
 	using := names(v.UsingClause)
 	if v.IsNatural {
-		using = commonNames(litems, ritems)
+		if using = commonNames(litems, ritems); b.defining() {
+			b.def.natural[v] = using
+		}
 	}
 	if len(using) > 0 {
 		merged, n, err := b.using(j, using, litems, ritems)

@@ -187,6 +187,7 @@ func (b *Binder) dependentKeys(q *selectBody, agg *logical.Agg, keys logical.Set
 		if !all {
 			continue
 		}
+		b.noteKey(q, it, keys)
 		depend := it.scan.Columns
 		if it.missing != nil && it.missing.present.ID != 0 {
 			depend = append(depend[:len(depend):len(depend)], it.missing.present)

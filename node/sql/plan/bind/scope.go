@@ -26,6 +26,8 @@ type nsItem struct {
 	relation *catalog.Table
 	scan     *logical.Scan
 	virtual  catalog.ID // the OID of a virtual table
+	// whole, if set, is what the whole row has in place of cols: see keepWholeRow.
+	whole []logical.Column
 	// function: the only column of a function's item is what the alias as a value means.
 	function bool
 	// hidden items can't be named at all: a FROM item before LATERAL applies.
@@ -68,6 +70,7 @@ func (b *Binder) ref(it *nsItem, c *nsCol, loc int32) *expr.Col {
 	if it.relation != nil {
 		b.needs(it.relation, catalog.PrivSelect)
 	}
+	b.noteObject(catalog.ColumnOf(c.Table, c.Attr))
 	r := c.Ref()
 	r.Location = loc
 	if it.alias != "" {
@@ -96,6 +99,7 @@ func (b *Binder) column(s *scope, name string, loc int32) (expr.Expr, error) {
 					return nil, b.errorf(loc, pgerrcode.AmbiguousColumn, "column reference \"%s\" is ambiguous", name)
 				}
 				found = b.ref(it, c, loc)
+				b.noteRef(s, it, loc, true)
 			}
 		}
 		if found != nil {
@@ -128,6 +132,7 @@ func (b *Binder) item(s *scope, schema, alias string, loc int32) (*nsItem, error
 			found = it
 		}
 		if found != nil {
+			b.noteRef(s, found, loc, false)
 			return found, nil
 		}
 	}
@@ -220,8 +225,11 @@ func (b *Binder) systemColumn(it *nsItem, name string) expr.Expr {
 // wholeRow is a reference to a FROM item as a record.
 func (b *Binder) wholeRow(it *nsItem) expr.Expr {
 	r := &expr.Row{}
+	for _, c := range it.whole {
+		r.Args, r.Names = append(r.Args, c.Ref()), append(r.Names, c.Name)
+	}
 	for i := range it.cols {
-		if c := &it.cols[i]; !c.hidden {
+		if c := &it.cols[i]; !c.hidden && it.whole == nil {
 			r.Args = append(r.Args, b.ref(it, c, -1))
 			r.Names = append(r.Names, c.Name)
 		}

@@ -61,6 +61,7 @@ func (b *Binder) selectPlain(s *ast.SelectStmt, outer *scope) (*query, error) {
 			return nil, err
 		}
 	}
+	b.noteBase(q)
 	return b.finishSelect(q)
 }
 
@@ -81,6 +82,7 @@ func (b *Binder) targetList(sc *scope, lv *level, list []*ast.Node, clause strin
 		if l, ok, err := b.star(sc, rt.Val); err != nil {
 			return nil, err
 		} else if ok {
+			b.noteStar(sc, n)
 			out = append(out, l...)
 			continue
 		}

@@ -1,0 +1,19 @@
+package ast
+
+import pg "github.com/pganalyze/pg_query_go/v6"
+
+// The nodes of views and of tables that a query fills.
+type (
+	CreateTableAsStmt  = pg.CreateTableAsStmt
+	RefreshMatViewStmt = pg.RefreshMatViewStmt
+	ViewStmt           = pg.ViewStmt
+	ViewCheckOption    = pg.ViewCheckOption
+	Boolean            = pg.Boolean
+	Integer            = pg.Integer
+)
+
+//nolint:revive // aliases: the library documents them
+const (
+	ViewCheckOption_LOCAL_CHECK_OPTION    = pg.ViewCheckOption_LOCAL_CHECK_OPTION
+	ViewCheckOption_CASCADED_CHECK_OPTION = pg.ViewCheckOption_CASCADED_CHECK_OPTION
+)
