@@ -268,7 +268,7 @@ func pgxErrors(t *testing.T, c *Cluster) {
 		{sql: "SELECT 1/0", code: "22012"},
 		{sql: "SELECT 2147483647::int4 + 1", code: "22003"},
 		{sql: "SELECT 'x'::int4", code: "22P02"},
-		{sql: "COMMIT PREPARED 'x'", code: "0A000"},
+		{sql: "COMMIT PREPARED 'x'", code: "42704"},
 		{sql: "LOAD 'x'", code: "0A000"},
 	} {
 		_, err := conn.Exec(ctx, tc.sql, tc.args...)

@@ -16,8 +16,10 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
+	"github.com/atolldb/atoll/node/replica/eval"
 	"github.com/atolldb/atoll/node/rpc"
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/exec/pushdown"
 	"github.com/atolldb/atoll/node/sql/frontend"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -78,9 +80,13 @@ func withCluster(t *testing.T, f func(*testing.T, *testCluster)) {
 	})
 }
 
+type filters struct{}
+
+func (filters) Compile(spec []byte) (eval.RowFilter, error) { return pushdown.Compile(spec) }
+
 func (n *testNode) open(addr string, join []string) (err error) {
 	n.host, err = host.Open(n.c.t.Context(), host.Config{
-		Dir: "/store", FS: storage.MemFS(), Small: true, Join: join, Self: cluster.NodeInfo{Addr: addr, Region: "r", Zone: addr},
+		Dir: "/store", FS: storage.MemFS(), Small: true, Pushdown: filters{}, Join: join, Self: cluster.NodeInfo{Addr: addr, Region: "r", Zone: addr},
 		Clock: hlc.NewClock(time.Now, 250*time.Millisecond), Log: slog.New(slog.DiscardHandler), OnFatal: func(err error) { n.c.t.Error(err) },
 		Listen: func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (host.Network, error) {
 			return n.c.net.Listen(addr), nil

@@ -77,3 +77,27 @@ func TestNotificationsOfACutOffNode(t *testing.T) {
 		require.Empty(t, listener.heard())
 	})
 }
+
+// At READ COMMITTED a routine's statement runs again by itself. Only what that statement did is taken back.
+func TestLocksAndNotificationsOfANestedRetry(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *testCluster) {
+		a, b := c.nodes[0].connect(), c.nodes[1].connect()
+		a.run("CREATE TABLE t (id int PRIMARY KEY, v int)")
+		a.run("INSERT INTO t VALUES (1, 0)")
+		a.run("CREATE SEQUENCE runs")
+		a.run("LISTEN c")
+		b.run("BEGIN")
+		b.run("UPDATE t SET v = 10")
+		done := a.start(`DO $$ BEGIN
+			PERFORM pg_advisory_lock(2), pg_notify('c', 'outer');
+			WITH first AS MATERIALIZED (SELECT pg_advisory_lock(1), pg_notify('c', nextval('runs')::text) FROM t)
+			UPDATE t SET v = t.v + 1 FROM first, (SELECT max(v) AS v FROM t) AS old WHERE t.v >= old.v;
+		END $$`)
+		time.Sleep(time.Second)
+		b.run("COMMIT")
+		require.NoError(t, <-done)
+		require.Equal(t, []string{"outer", "2"}, a.heard())
+		require.Equal(t, "t t", a.run("SELECT pg_advisory_unlock(1), pg_advisory_unlock(2)"))
+		require.Equal(t, "0", b.run(countAdvisory))
+	})
+}

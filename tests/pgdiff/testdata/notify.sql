@@ -27,6 +27,7 @@ SELECT * FROM pg_listening_channels();
 COMMIT;
 SELECT * FROM pg_listening_channels();
 BEGIN; NOTIFY a, 'gone'; UNLISTEN *; ROLLBACK;
+DO $$ BEGIN NOTIFY a, 'first'; COMMIT; BEGIN NOTIFY a, 'gone'; RAISE 'undo'; EXCEPTION WHEN OTHERS THEN NOTIFY a, 'caught'; END; END $$;
 BEGIN READ ONLY; NOTIFY a, 'read only'; COMMIT;
 NOTIFY a, 'not heard'; NOTIFY late, 'heard'; UNLISTEN a; UNLISTEN unknown;
 UNLISTEN *; LISTEN c; LISTEN d; UNLISTEN d;
