@@ -164,10 +164,14 @@ func (s *Server) pipeline(ctx context.Context, statements []string) (out Outcome
 	}
 }
 
+// firstUserOID is PostgreSQL's FirstNormalObjectId.
+const firstUserOID = 16384
+
 func read(rr *pgconn.ResultReader) Outcome {
 	var out Outcome
 	for _, f := range rr.FieldDescriptions() {
-		out.Columns = append(out.Columns, fmt.Sprintf("%s %d(%d)", f.Name, f.DataTypeOID, f.TypeModifier))
+		// Each server has its own OIDs for user-defined types.
+		out.Columns = append(out.Columns, fmt.Sprintf("%s %d(%d)", f.Name, min(f.DataTypeOID, firstUserOID), f.TypeModifier))
 	}
 	binary := len(rr.FieldDescriptions()) > 0 && rr.FieldDescriptions()[0].Format == 1
 	for rr.NextRow() {

@@ -90,6 +90,7 @@ func TestDifferences(t *testing.T) {
 	p := connect(t)
 	t.Run("files", p.files)
 	t.Run("rights", p.rights)
+	t.Run("user types", p.userTypes)
 	t.Run("lock rights", p.lockRights)
 	t.Run("queries", p.queries)
 	t.Run("writes", p.writes)

@@ -307,12 +307,13 @@ func nameFuncs(r *registry) {
 			mod = int32(a[1].Int())
 		}
 		oid := oidOf(a[0])
-		if _, ok := types.Lookup(oid); !ok && oid != 0 {
+		if _, ok := types.Lookup(oid); !ok && oid != 0 || oid.IsUser() {
 			if n := ctx.env().Names; n != nil {
 				if s, ok := n.ObjectName(types.OIDRegType, oid); ok {
 					return str(s)
 				}
 			}
+			return str("???")
 		}
 		if a[1].IsNull() {
 			return str(types.TypeName(oid))

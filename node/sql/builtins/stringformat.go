@@ -69,7 +69,11 @@ func outText(oid types.OID, d types.Datum, ctx *EvalContext) string {
 	if size > 1<<20 {
 		env = env.WithStop(ctx.Stop)
 	}
-	return types.Text(oid, d, env)
+	s := types.Text(oid, d, env)
+	if err := env.PrintError(); err != nil && ctx.refusal == nil {
+		ctx.refusal = err
+	}
+	return s
 }
 
 // formatText is format(): %s, %I, %L with positions, widths and the flag -.

@@ -330,6 +330,7 @@ type registry struct {
 func newRegistry() *registry {
 	r := &registry{m: map[string]*impl{}, used: map[string]bool{}}
 	for _, add := range []func(*registry){
+		enumFuncs,
 		compareFuncs, intFuncs, floatFuncs, numericFuncs, stringFuncs, patternFuncs, byteaFuncs, castFuncs,
 		datetimeFuncs, arrayFuncs, jsonFuncs, inetFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
 	} {

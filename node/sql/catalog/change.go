@@ -125,6 +125,9 @@ func (c *Collection) Create(ctx context.Context, d Descriptor) (bool, error) {
 		return false, err
 	}
 	h := d.Head()
+	if err := c.refuseTypeName(ctx, d, nameOf(d)); err != nil {
+		return false, err
+	}
 	if ok, err := c.AddName(ctx, nameOf(d), Entry{Kind: d.Kind(), ID: h.ID}); err != nil || !ok {
 		return ok, err
 	}
@@ -357,6 +360,9 @@ func setState(d Descriptor, s DescState) Descriptor {
 // Rename gives a descriptor that Mutable returned a new name and parents; false: taken.
 func (c *Collection) Rename(ctx context.Context, d Descriptor, n Name) (bool, error) {
 	old := nameOf(d)
+	if err := c.refuseTypeName(ctx, d, n); err != nil {
+		return false, err
+	}
 	if ok, err := c.AddName(ctx, n, Entry{Kind: d.Kind(), ID: d.Head().ID}); err != nil || !ok {
 		return ok, err
 	}

@@ -40,6 +40,8 @@ func Decode(b []byte) (Descriptor, error) {
 		d = &Sequence{}
 	case KindView:
 		d = &View{}
+	case KindType:
+		d = &Type{}
 	case KindRole:
 		d = &Role{}
 	case KindFunction:
@@ -87,6 +89,8 @@ func descriptorFields(d Descriptor, c *wire.Codec) {
 	case *Sequence:
 		d.fields(c)
 	case *View:
+		d.fields(c)
+	case *Type:
 		d.fields(c)
 	case *Role:
 		d.fields(c)
@@ -173,6 +177,7 @@ func (col *Column) fields(c *wire.Codec) {
 	wire.List(c, 17, &col.ACL, wire.NoLimit, (*ACLItem).fields)
 	wire.Repeated(c, 18, &col.Owns, wire.NoLimit, wire.Int)
 	columnIDsField(c, 25, &col.Reads)
+	wire.Int(c, 33, &col.Type.Domain)
 }
 
 func checkColumnID(c *wire.Codec, id ColumnID) {
@@ -218,6 +223,7 @@ func (col *IndexColumn) fields(c *wire.Codec) {
 	wire.String(c, 28, &col.Name)
 	wire.String(c, 29, &col.Collation)
 	wire.String(c, 30, &col.ClassOptions)
+	wire.Int(c, 33, &col.Type.Domain)
 }
 
 func (con *Constraint) fields(c *wire.Codec) {

@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/types"
 	"github.com/jackc/pgerrcode"
 )
 
@@ -390,8 +391,8 @@ func (c *Collection) NewIDs(ctx context.Context, n int) (ID, error) {
 		return 0, err
 	}
 	first = int64(FirstUserID) + last - size
-	if first+size > 1<<32 {
-		return 0, pgerror.New(pgerrcode.ProgramLimitExceeded, "all %d object IDs have been used", uint32(1<<32-1))
+	if first+size > int64(types.FirstTypeOID) {
+		return 0, pgerror.New(pgerrcode.ProgramLimitExceeded, "all %d object IDs have been used", types.FirstTypeOID-1)
 	}
 	c.m.mu.Lock()
 	defer c.m.mu.Unlock()

@@ -93,7 +93,7 @@ const (
 	KindSequence
 	KindView
 	KindRole
-	KindType // reserved
+	KindType
 	// KindIndex names no descriptor of its own: an index lives in its table's. It is the
 	// kind of a namespace entry.
 	KindIndex
@@ -184,6 +184,8 @@ func (h *Header) Head() *Header { return h }
 type TypeRef struct {
 	OID types.OID
 	Mod int32
+	// Domain is the domain, or array of a domain, that was declared; 0: none. OID and Mod are its base type then.
+	Domain types.OID
 }
 
 // Database is a database.

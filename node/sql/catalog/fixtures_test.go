@@ -24,6 +24,7 @@ func TestFixtures(t *testing.T) {
 		"Table":    func() Descriptor { return new(Table) },
 		"Sequence": func() Descriptor { return new(Sequence) },
 		"View":     func() Descriptor { return new(View) },
+		"Type":     func() Descriptor { return new(Type) },
 		"Role":     func() Descriptor { return new(Role) },
 		"Function": func() Descriptor { return new(Function) },
 	} {

@@ -102,6 +102,9 @@ func (g *edges) add(from, on Object, kind DependKind) {
 
 // addExpr notes the relations, types, functions and extensions that a stored expression names.
 func (g *edges) addExpr(from Object, text string) {
+	for _, enum := range types.PinnedEnums(text) {
+		g.addType(from, enum)
+	}
 	for _, id := range UsedObjects(text) {
 		if id != from.ID {
 			g.add(from, Whole(id), DependNormal)
@@ -122,7 +125,12 @@ func (g *edges) addColumns(from Object, table ID, columns []ColumnID, kind Depen
 }
 
 // typeDescriptor returns the ID of the descriptor that defines a type.
-func typeDescriptor(t types.OID) ID { return ID(t) }
+func typeDescriptor(t types.OID) ID {
+	if t.IsUser() {
+		return ID(t.Descriptor())
+	}
+	return ID(t)
+}
 
 // Dependencies returns what a descriptor and its parts depend on, each once. Roles and databases are left out.
 func Dependencies(d Descriptor) []Dependency {
@@ -168,7 +176,8 @@ func (t *Table) dependOn(g *edges) {
 
 func (c *Column) dependOn(g *edges, table ID) {
 	column := ColumnOf(table, c.ID)
-	g.addType(column, c.Type.OID)
+	declared, _ := c.Type.Declared()
+	g.addType(column, declared)
 	g.addExpr(column, c.Generated)
 	g.addColumns(column, table, c.Reads, DependNormal)
 	if c.Default != "" {

@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"fmt"
+	"github.com/atolldb/atoll/node/sql/types"
 	"regexp"
 	"strconv"
 	"strings"
@@ -19,7 +20,7 @@ import (
 // name of a type or function asks PinnedID first. It then takes the descriptor with that ID, without the search path
 // and without a check of the schema's USAGE. No real schema can begin with "pg_".
 
-const pinPrefix = "pg_id_"
+const pinPrefix = types.PinPrefix
 
 // identPattern matches an identifier as QuoteIdent and the deparser write it.
 const identPattern = `(?:"(?:[^"]|"")*"|[\pL_][\pL\pN_$]*)`

@@ -48,6 +48,8 @@ func AllPrivileges(k Kind) Privilege {
 		return PrivExecute
 	case KindSchema:
 		return PrivUsage | PrivCreate
+	case KindType:
+		return PrivUsage
 	case KindSequence:
 		return PrivUsage | PrivSelect | PrivUpdate
 	case KindTable, KindView:
@@ -58,6 +60,9 @@ func AllPrivileges(k Kind) Privilege {
 
 // PublicDefaults returns what PUBLIC may do with an object without an ACL.
 func PublicDefaults(k Kind) Privilege {
+	if k == KindType {
+		return PrivUsage
+	}
 	if k == KindFunction {
 		return PrivExecute
 	}

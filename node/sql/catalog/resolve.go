@@ -184,7 +184,7 @@ func (c *Collection) peekName(ctx context.Context, n Name) (Entry, bool, error) 
 	if p.desc != nil {
 		c.m.release(p)
 		// The holder of a lock may have committed a new name that this node has not heard of.
-		if p.desc.Head().State == DescPublic && relationOf(p.desc, "", e).called(n) {
+		if p.desc.Head().State == DescPublic && (relationOf(p.desc, "", e).called(n) || e.Kind == KindType && nameOf(p.desc) == n) {
 			return e, true, nil
 		}
 	}

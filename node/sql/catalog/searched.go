@@ -12,6 +12,7 @@ import (
 type Searched struct {
 	found  []foundSchema
 	absent []string
+	types  []usedType
 	// changes is Collection.changesSeen of before the absent ones were looked for.
 	changes uint64
 }
@@ -38,8 +39,11 @@ func (s *Searched) note(name string, id ID, exists, usable bool) {
 }
 
 // SameSchemas reports whether the names of schemas stand for those that they stood for when s was noted, and
-// whether the user may still use the same ones.
+// whether the user may still use the same ones. The types that s has noted must be unchanged too.
 func (c *Collection) SameSchemas(ctx context.Context, p Path, s *Searched) (bool, error) {
+	if same, err := c.sameTypes(ctx, s); err != nil || !same {
+		return false, err
+	}
 	for _, f := range s.found {
 		d, err := c.Schema(ctx, f.id)
 		if err != nil || d == nil || d.Name != f.name {

@@ -18,6 +18,7 @@ const (
 	ClassDatabase Class = 'd'
 	ClassRole     Class = 'u'
 	ClassSchema   Class = 'n'
+	ClassType     Class = 't'
 	ClassRelation Class = 'r' // tables, indexes, sequences, views
 )
 
@@ -91,6 +92,8 @@ func nameOf(d Descriptor) Name {
 		return FunctionName(h.Database, h.Schema, h.Name, d.(*Function).InputTypes())
 	case KindRole:
 		n.Class = ClassRole
+	case KindType:
+		n.Class = ClassType
 	case KindSchema:
 		n.Class = ClassSchema
 	default:

@@ -51,7 +51,7 @@ func (t *Table) needsVersion() string {
 		return "an expression with a user-defined type or function"
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Generated != "" }):
 		return "a generated column"
-	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type.OID >= types.OID(FirstUserID) }):
+	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type.OID >= types.OID(FirstUserID) || c.Type.Domain != 0 }):
 		return "a column of a user-defined type"
 	}
 	return ""

@@ -344,7 +344,7 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 		t.Columns = t.Columns[:n-1]
 	}
 	a.newCols = nil
-	if err := a.tableBuilder.column(def); err != nil {
+	if err := a.tableBuilder.column(ctx, def); err != nil {
 		return err
 	}
 	t.Columns = append(t.Columns, hidden...)
@@ -365,6 +365,11 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 	switch {
 	case c.Identity != catalog.NoIdentity || n.serial != 0:
 		a.perRow[id] = true
+	case c.Type.Domain != 0 || c.Default != "" && c.Type.OID.Element().IsComposite():
+		a.perRow[id] = true // Column.Missing is read without a catalog, and a domain checks every row
+		if c.NotNull {
+			a.notNull = append(a.notNull, id)
+		}
 	case c.Default != "":
 		// On a copy: what the binder remembers for a table must not outlive this state of it.
 		v, constant, err := x.Exprs.EvalDefault(ctx, t.Clone(), c)

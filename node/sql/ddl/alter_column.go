@@ -80,17 +80,16 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 	if err != nil {
 		return err
 	}
-	oid, mod, err := x.Exprs.TypeName(def.TypeName)
+	to, err := x.typeRef(ctx, def.TypeName)
 	if err != nil {
-		return x.at(err, def.TypeName.Location)
-	}
-	if err := storable(c.Name, oid); err != nil {
 		return err
 	}
 	if err := a.refuseViewed(ctx, c); err != nil {
 		return err
 	}
-	to := catalog.TypeRef{OID: oid, Mod: mod}
+	if err := storable(c.Name, to.OID); err != nil {
+		return err
+	}
 	if to == c.Type && def.RawDefault == nil {
 		return nil
 	}
@@ -108,7 +107,7 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 		}
 	}
 	if c.Identity != catalog.NoIdentity {
-		as := &ast.DefElem{Defname: "as", Arg: &ast.Node{Node: &ast.Node_TypeName{TypeName: &ast.TypeName{TypeOid: uint32(oid)}}}}
+		as := &ast.DefElem{Defname: "as", Arg: &ast.Node{Node: &ast.Node_TypeName{TypeName: &ast.TypeName{TypeOid: uint32(to.OID)}}}}
 		if err := x.changeSequence(ctx, c.Sequence, []*ast.Node{{Node: &ast.Node_DefElem{DefElem: as}}}); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // DROP of any kind of object, by the dependency graph (catalog/graph.go)
@@ -211,6 +212,9 @@ func (p *dropping) edgesOnto(ctx context.Context, id catalog.ID) ([]catalog.Depe
 
 // age sorts objects as their OIDs in PostgreSQL would.
 func age(o catalog.Object) int64 {
+	if types.OID(o.ID).IsUser() { // types have their own counter. Most are older than the relations that use them.
+		return (int64(o.ID>>1&types.MaxTypeNumber) - types.MaxTypeNumber) << 16
+	}
 	switch o.Part {
 	case catalog.PartConstraint, catalog.PartIndex, catalog.PartTrigger:
 		return int64(o.Sub) << 16

@@ -25,6 +25,9 @@ func (x *Executor) describe(ctx context.Context, d catalog.Descriptor, o catalog
 		return "", err
 	}
 	whole := catalog.Word(d) + " " + name
+	if t, ok := d.(*catalog.Type); ok {
+		return describeType(t, o, name), nil
+	}
 	if t != nil {
 		return describePart(t, o, whole), nil
 	}
@@ -68,6 +71,9 @@ func (x *Executor) shownName(ctx context.Context, d catalog.Descriptor, name str
 
 // removeParts takes parts out of a locked descriptor and stores it. Nothing else depends on them any more.
 func (x *Executor) removeParts(ctx context.Context, d catalog.Descriptor, parts []catalog.Object) error {
+	if t, ok := d.(*catalog.Type); ok {
+		return x.removeTypeParts(ctx, t, parts)
+	}
 	if t, ok := d.(*catalog.Table); ok {
 		return x.removeTableParts(ctx, t, parts)
 	}

@@ -34,13 +34,13 @@ var serialTypes = map[string]types.OID{
 }
 
 // columnDef reads a column definition. It does not bind expressions.
-func (x *Executor) columnDef(table string, def *ast.ColumnDef) (*newColumn, error) {
+func (x *Executor) columnDef(ctx context.Context, table string, def *ast.ColumnDef) (*newColumn, error) {
 	n := &newColumn{def: def}
 	n.col = catalog.Column{Name: x.name(def.Colname), State: catalog.StatePublic, StatTarget: -1}
 	if isSystemColumn(n.col.Name) {
 		return nil, pgerror.New(pgerrcode.DuplicateColumn, "column name %q conflicts with a system column name", n.col.Name)
 	}
-	if err := x.columnType(n); err != nil {
+	if err := x.columnType(ctx, n); err != nil {
 		return nil, err
 	}
 	if def.CollClause != nil {
@@ -99,7 +99,7 @@ func (x *Executor) columnDef(table string, def *ast.ColumnDef) (*newColumn, erro
 		if n.dflt != nil || n.serial != 0 {
 			return nil, x.at(pgerror.New(pgerrcode.SyntaxError, "both default and identity specified for column %q of table %q", n.col.Name, table), n.identity.Location)
 		}
-		switch n.col.Type.OID {
+		switch declared, _ := n.col.Type.Declared(); declared {
 		case types.OIDInt2, types.OIDInt4, types.OIDInt8:
 		default:
 			return nil, pgerror.New(pgerrcode.InvalidParameterValue, "identity column type must be smallint, integer, or bigint")
@@ -116,7 +116,7 @@ func (x *Executor) conflictingNull(table, column string, loc int32) error {
 	return x.at(pgerror.New(pgerrcode.SyntaxError, "conflicting NULL/NOT NULL declarations for column %q of table %q", column, table), loc)
 }
 
-func (x *Executor) columnType(n *newColumn) error {
+func (x *Executor) columnType(ctx context.Context, n *newColumn) error {
 	tn := n.def.TypeName
 	names := list(tn.Names)
 	if len(names) == 1 {
@@ -130,15 +130,11 @@ func (x *Executor) columnType(n *newColumn) error {
 			return nil
 		}
 	}
-	oid, mod, err := x.Exprs.TypeName(tn)
-	if err != nil {
-		return x.at(err, tn.Location)
-	}
-	if err := storable(n.col.Name, oid); err != nil {
+	var err error
+	if n.col.Type, err = x.typeRef(ctx, tn); err != nil {
 		return err
 	}
-	n.col.Type = catalog.TypeRef{OID: oid, Mod: mod}
-	return nil
+	return storable(n.col.Name, n.col.Type.OID)
 }
 
 // storable refuses types that no column can have.

@@ -22,6 +22,7 @@ type Executor struct {
 	Clients Clients    // nil: nobody is connected
 	// DefineView binds the query of a view (bind.DefineView).
 	DefineView func(ctx context.Context, query *ast.Node) (*catalog.View, error)
+	Source     string // the statement's text, for what its tree does not say
 	// NoticeDetail sends a notice with a detail. If it is nil, the detail is left out.
 	NoticeDetail func(message, detail string)
 	// RowExprs is needed only for indexes that are not plain, and for generated columns.
@@ -81,6 +82,9 @@ type runner func(*Executor, context.Context) error
 
 // statement returns how to run a statement and its tag; a nil runner does nothing.
 func statement(n *ast.Node) (runner, string, bool) {
+	if run, tag, ok := typeStatement(n); ok {
+		return run, tag, true
+	}
 	switch s := n.GetNode().(type) {
 	case *ast.Node_CreateStmt:
 		return func(x *Executor, ctx context.Context) error { return x.createTable(ctx, s.CreateStmt) }, "CREATE TABLE", true
@@ -157,8 +161,8 @@ func statement(n *ast.Node) (runner, string, bool) {
 		return unsupported("CREATE FUNCTION is not supported yet"), "", true
 	case *ast.Node_CreateTrigStmt:
 		return unsupported("CREATE TRIGGER is not supported yet"), "", true
-	case *ast.Node_CreateEnumStmt, *ast.Node_CompositeTypeStmt, *ast.Node_CreateDomainStmt, *ast.Node_DefineStmt, *ast.Node_CreateRangeStmt:
-		return unsupported("user-defined types, operators and aggregates are not supported yet"), "", true
+	case *ast.Node_DefineStmt, *ast.Node_CreateRangeStmt:
+		return unsupported("user-defined base types, range types, operators and aggregates are not supported yet"), "", true
 	case *ast.Node_CreateExtensionStmt:
 		return func(x *Executor, ctx context.Context) error { return x.createExtension(s.CreateExtensionStmt) }, "CREATE EXTENSION", true
 	}

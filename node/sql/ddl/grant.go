@@ -170,6 +170,12 @@ func (x *Executor) grantTargets(ctx context.Context, s *ast.GrantStmt) ([]catalo
 			default:
 				return nil, pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", o.GetRangeVar().Relname)
 			}
+		case ast.ObjectType_OBJECT_TYPE, ast.ObjectType_OBJECT_DOMAIN:
+			t, err := x.findType(ctx, typeParts(o), s.Objtype)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, t)
 		case ast.ObjectType_OBJECT_SCHEMA:
 			sch, err := x.schemaByName(ctx, o.GetString_().GetSval())
 			if err != nil {

@@ -84,6 +84,8 @@ func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog
 		}
 		c.ClassOID, c.Object, c.Sub = catalog.ClassOIDRelation, uint32(t.ID), int32(col.ID)
 		return t, nil
+	case ast.ObjectType_OBJECT_TYPE, ast.ObjectType_OBJECT_DOMAIN, ast.ObjectType_OBJECT_DOMCONSTRAINT:
+		return x.commentedType(ctx, s, c)
 	case ast.ObjectType_OBJECT_SCHEMA:
 		sch, err := x.schemaByName(ctx, s.Object.GetString_().GetSval())
 		if err != nil {

@@ -62,7 +62,7 @@ func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
 	for _, e := range s.TableElts {
 		switch e := e.GetNode().(type) {
 		case *ast.Node_ColumnDef:
-			err = b.column(e.ColumnDef)
+			err = b.column(ctx, e.ColumnDef)
 		case *ast.Node_Constraint:
 			constraints = append(constraints, e.Constraint)
 		case *ast.Node_TableLikeClause:
@@ -173,8 +173,8 @@ func boolArg(d *ast.DefElem) bool {
 }
 
 // column adds a column; its own constraints follow in constraints.
-func (b *tableBuilder) column(def *ast.ColumnDef) error {
-	n, err := b.x.columnDef(b.t.Name, def)
+func (b *tableBuilder) column(ctx context.Context, def *ast.ColumnDef) error {
+	n, err := b.x.columnDef(ctx, b.t.Name, def)
 	if err != nil {
 		return err
 	}
@@ -303,7 +303,9 @@ func (b *tableBuilder) constraints(ctx context.Context, tableLevel []*ast.Constr
 
 func (x *Executor) bindDefault(ctx context.Context, c *catalog.Column, e *ast.Node) error {
 	if k := e.GetAConst(); k != nil && k.Isnull {
-		c.Default = ""
+		if c.Default = ""; c.Type.Domain.IsDomain() { // it overrides the domain's default
+			c.Default = "NULL::" + types.FormatType(c.Type.OID, -1)
+		}
 		return nil
 	}
 	sql, err := x.Exprs.BindDefault(ctx, e, c)
@@ -431,6 +433,9 @@ func indexable(oid types.OID) error {
 	t, ok := types.Lookup(oid)
 	if !ok {
 		return pgerror.New(pgerrcode.UndefinedObject, "type with OID %d does not exist", oid)
+	}
+	if oid.Element().IsComposite() {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "an index on a value of a composite type is not supported yet")
 	}
 	switch t.Name {
 	case "json", "xml", "point", "line", "lseg", "box", "path", "polygon", "circle", "xid", "cid", "aclitem", "txid_snapshot", "pg_snapshot":

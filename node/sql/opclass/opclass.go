@@ -51,6 +51,10 @@ func family(oid types.OID) string {
 		return ""
 	case t.IsArray():
 		return "array"
+	case oid.IsEnum():
+		return "enum"
+	case oid.IsComposite():
+		return "record"
 	}
 	switch t.Name {
 	case "json", "xml", "point", "line", "lseg", "box", "path", "polygon", "circle", "xid", "cid", "aclitem", "txid_snapshot", "pg_snapshot", "jsonpath":

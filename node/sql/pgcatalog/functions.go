@@ -76,6 +76,10 @@ func (f *Functions) Visible(reg, object types.OID) (visible, exists bool) {
 		schema, name, ok := s.relation(catalog.ID(object))
 		return ok && s.visible(schema, name, f.Query.Path), ok
 	}
+	if reg == types.OIDRegType && object.IsUser() {
+		_, name, visible := typeNames{f.snap(), f.Query.Path}.TypeName(object.Element())
+		return visible, name != ""
+	}
 	if c, ok := regCatalogs[reg]; ok {
 		r, _ := static(c.table, object)
 		return r != nil, r != nil
@@ -103,6 +107,9 @@ func (f *Functions) ObjectName(reg, object types.OID) (string, bool) {
 		}
 		return "", false
 	case types.OIDRegType:
+		if object.IsUser() {
+			return catalog.FormatType(object, typeNames{f.snap(), f.Query.Path})
+		}
 		if _, ok := types.Lookup(object); ok {
 			return types.FormatType(object, -1), true
 		}
@@ -180,6 +187,9 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 	if n, err := strconv.ParseUint(name, 10, 32); err == nil && reg != types.OIDOID {
 		return types.OID(n), nil
 	}
+	if reg == types.OIDRegType {
+		return f.regtype(name)
+	}
 	parts, err := SplitName(name)
 	if err != nil {
 		return 0, err
@@ -226,8 +236,6 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 			return 0, err
 		}
 		return types.OID(r.ID), nil
-	case types.OIDRegType:
-		return regtype(name, last, schema)
 	}
 	return regStatic(reg, name, last, schema)
 }
@@ -459,6 +467,8 @@ func (f *Functions) Definition(kind builtins.Definition, object types.OID, colum
 				}
 			}
 		}
+		text, ok := s.domainConstraintDef(id, pretty, f.Query.Path)
+		return text, ok, nil
 	case builtins.ViewDef:
 		if d := s.byID[id]; queryOf(d) != "" {
 			text, err := s.viewDef(d, f.Query.Path)

@@ -48,7 +48,9 @@ func (f *Functions) HasPrivilege(role, class, object types.OID, column int, priv
 	if _, v := byID()[catalog.ID(object)]; v || catalog.VirtualSchemaName(catalog.ID(object)) != "" || catalog.ID(object) == catalog.ToastSchemaID {
 		return superuser || want&(catalog.PrivSelect|catalog.PrivUsage) != 0, true, nil
 	}
-	if class != types.OIDRegClass && class != types.OIDRegNamespace && class != types.OIDOID {
+	if _, ok := s.definer(object).(*catalog.Type); ok && class == types.OIDRegType {
+		object = object.Element()
+	} else if class != types.OIDRegClass && class != types.OIDRegNamespace && class != types.OIDOID {
 		exists, _ := f.Visible(class, object)
 		return exists && (superuser || want != 0), exists, nil // PostgreSQL's own types and functions: usable by PUBLIC
 	}

@@ -17,11 +17,12 @@ var catalogRows map[string]func(*scan) error
 
 func init() {
 	catalogRows = map[string]func(*scan) error{
-		"pg_class": pgClass, "pg_attribute": pgAttribute, "pg_attrdef": pgAttrdef, "pg_index": pgIndex,
-		"pg_constraint": pgConstraint, "pg_namespace": pgNamespace, "pg_sequence": pgSequence,
+		"pg_type": pgType, "pg_enum": pgEnum,
+		"pg_class": both(pgClass, compositeClasses), "pg_attribute": both(pgAttribute, compositeAttributes), "pg_attrdef": pgAttrdef, "pg_index": pgIndex,
+		"pg_constraint": both(pgConstraint, domainConstraints), "pg_namespace": pgNamespace, "pg_sequence": pgSequence,
 		"pg_database": pgDatabase, "pg_roles": pgRoles, "pg_authid": pgRoles, "pg_user": pgUser, "pg_shadow": pgUser,
 		"pg_group": pgGroup, "pg_auth_members": pgAuthMembers, "pg_settings": pgSettings, "pg_description": pgDescription,
-		"pg_shdescription": pgShdescription, "pg_depend": pgDepend, "pg_extension": pgExtension, "pg_init_privs": pgInitPrivs, "pg_tables": pgTables, "pg_indexes": pgIndexes,
+		"pg_shdescription": pgShdescription, "pg_depend": both(pgDepend, compositeDepends), "pg_extension": pgExtension, "pg_init_privs": pgInitPrivs, "pg_tables": pgTables, "pg_indexes": pgIndexes,
 		"pg_sequences": pgSequences, "pg_views": pgViews, "pg_stat_activity": pgStatActivity, "pg_locks": pgLocks,
 		"pg_rewrite": pgRewrite, "pg_matviews": pgMatviews,
 		"pg_cursors": pgCursors,
@@ -151,7 +152,7 @@ func (s *scan) class(id catalog.ID, name string, schema, owner catalog.ID, kind 
 	if kind == 'v' {
 		filenode = 0
 	}
-	row := []any{"oid", id, "relname", name, "relnamespace", schema, "reltype", 0, "reloftype", 0, "relowner", owner, "relam", am,
+	row := []any{"oid", id, "relname", name, "relnamespace", schema, "reltype", rowTypeOf(id, kind), "reloftype", 0, "relowner", owner, "relam", am,
 		"relfilenode", filenode, "reltablespace", 0, "relpages", 0, "reltuples", types.NewFloat(0), "relallvisible", 0, "reltoastrelid", 0,
 		"relhasindex", false, "relisshared", false, "relpersistence", "p", "relkind", kind, "relnatts", natts, "relchecks", 0,
 		"relhasrules", false, "relhastriggers", false, "relhassubclass", false, "relrowsecurity", false, "relforcerowsecurity", false,
@@ -237,8 +238,9 @@ func (s *scan) attribute(rel catalog.ID, num int, c *catalog.Column) error {
 	if !ok {
 		t = &types.Type{Len: -1, Align: 'i', Storage: 'x'}
 	}
+	declared, mod := c.Type.Declared()
 	dims := 0
-	if t.IsArray() {
+	if t.IsArray() && !declared.IsDomain() {
 		dims = 1
 	}
 	identity := ""
@@ -260,8 +262,8 @@ func (s *scan) attribute(rel catalog.ID, num int, c *catalog.Column) error {
 	if c.HasMissing {
 		missing = nil // anyarray: shown by nothing that tools use
 	}
-	return s.row("attrelid", rel, "attname", c.Name, "atttypid", c.Type.OID, "attstattarget", c.StatTarget, "attlen", t.Len,
-		"attnum", num, "attndims", dims, "attcacheoff", -1, "atttypmod", c.Type.Mod, "attbyval", t.ByVal, "attalign", t.Align,
+	return s.row("attrelid", rel, "attname", c.Name, "atttypid", declared, "attstattarget", c.StatTarget, "attlen", t.Len,
+		"attnum", num, "attndims", dims, "attcacheoff", -1, "atttypmod", mod, "attbyval", t.ByVal, "attalign", t.Align,
 		"attstorage", t.Storage, "attcompression", "", "attnotnull", c.NotNull, "atthasdef", c.Expression() != "", "atthasmissing", c.HasMissing,
 		"attidentity", identity, "attgenerated", generated, "attisdropped", false, "attislocal", true, "attinhcount", 0,
 		"attcollation", collation, "attmissingval", missing)

@@ -15,6 +15,7 @@ func init() {
 		"information_schema_catalog_name": infoCatalogName, "schemata": infoSchemata, "tables": infoTables, "columns": infoColumns,
 		"table_constraints": infoTableConstraints, "key_column_usage": infoKeyColumnUsage, "constraint_column_usage": infoConstraintColumnUsage,
 		"constraint_table_usage": infoConstraintTableUsage, "check_constraints": infoCheckConstraints, "sequences": infoSequences,
+		"domains": infoDomains, "domain_constraints": infoDomainConstraints,
 		"views": infoViews, "enabled_roles": infoEnabledRoles, "applicable_roles": infoApplicableRoles,
 		"table_privileges": infoTablePrivileges, "role_table_grants": infoRoleTableGrants, "referential_constraints": infoReferential,
 	}
@@ -156,7 +157,7 @@ func (s *scan) infoColumn(snap *snapshot, schema, table string, num int, c *cata
 	if c.Generated != "" {
 		row = append(row, "is_generated", "ALWAYS", "generation_expression", snap.expr(c.Generated, s.q.Path))
 	}
-	row = append(row, typeFacets(c.Type)...)
+	row = append(append(row, typeFacets(c.Type)...), snap.userTypeColumns(c.Type)...)
 	if c.Collation != "" {
 		row = append(row, "collation_catalog", db, "collation_schema", catalog.CatalogSchema, "collation_name", c.Collation)
 	}

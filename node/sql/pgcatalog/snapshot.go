@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // snapshot is all objects of a database as statements see them, several at once perhaps.
@@ -19,8 +20,12 @@ type snapshot struct {
 	tables    []*catalog.Table // of the current database, like the rest
 	sequences []*catalog.Sequence
 	views     []*catalog.View
+	types     []*catalog.Type
 	byID      map[catalog.ID]catalog.Descriptor // all of the above
 	comments  []catalog.Comment                 // on them and their parts
+	// definers are the types, tables and views, and typeNames their names.
+	definers  []catalog.Descriptor
+	typeNames map[relationName]bool
 	// Made on first use: what functions ask once for each row.
 	indexesOnce, namesOnce sync.Once
 	indexesByID            map[catalog.ID]tableIndex
@@ -65,6 +70,7 @@ func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
 	for _, d := range slices.AppendSeq(slices.Collect(l.Descriptors(0)), l.Descriptors(db)) {
 		s.byID[d.Head().ID] = d
 		s.comments = append(s.comments, l.Comments(d.Head().ID)...)
+		s.addType(l, d)
 		switch d := d.(type) {
 		case *catalog.Database:
 			s.databases = append(s.databases, d)
@@ -145,7 +151,7 @@ func virtualTables() []*table {
 
 // expr prints a stored expression: objects by name, as the search path finds them.
 func (s *snapshot) expr(sql string, path catalog.Path) string {
-	return catalog.NameObjects(sql, func(id catalog.ID) (string, bool) {
+	return catalog.NameObjects(catalog.SpellConstants(sql, typeNames{s, path}), func(id catalog.ID) (string, bool) {
 		name, ok := s.relationText(id, path)
 		return quoteLiteral(name) + "::regclass", ok
 	}, func(id catalog.ID, last string) (string, bool) { return s.pinnedText(id, last, path) })
@@ -153,6 +159,9 @@ func (s *snapshot) expr(sql string, path catalog.Path) string {
 
 // pinnedText prints the object of a pinned name, whose last part is given.
 func (s *snapshot) pinnedText(id catalog.ID, last string, path catalog.Path) (string, bool) {
+	if oid := types.OID(id); oid.IsUser() {
+		return catalog.FormatType(oid, typeNames{s, path})
+	}
 	if name, ok := s.relationText(id, path); ok {
 		return name, true
 	}
@@ -176,6 +185,8 @@ func (s *snapshot) relation(id catalog.ID) (schema catalog.ID, name string, ok b
 		return catalog.VirtualSchemaID(t.schema), t.name, true
 	}
 	switch d := s.byID[id].(type) {
+	case *catalog.Type:
+		return d.Schema, d.Name, d.OID().IsComposite()
 	case *catalog.Table, *catalog.Sequence, *catalog.View:
 		if h := d.Head(); h.Database == s.db {
 			return h.Schema, h.Name, true

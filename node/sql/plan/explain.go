@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/plan/logical"
 	"github.com/atolldb/atoll/node/sql/plan/physical"
@@ -418,7 +419,15 @@ func (x *explainer) keys(l []physical.SortKey) string {
 
 func (x *explainer) expr(e expr.Expr) string {
 	if x.prefix {
-		return expr.Text(e, x.env)
+		return x.spell(expr.Text(e, x.env))
 	}
-	return expr.TextColumns(e, x.env)
+	return x.spell(expr.TextColumns(e, x.env))
+}
+
+// spell gives user-defined types their names.
+func (x *explainer) spell(text string) string {
+	if x.env == nil || x.env.Types == nil {
+		return text
+	}
+	return catalog.Spell(text, x.env.Types)
 }

@@ -70,7 +70,7 @@ func (s *Session) interruptible(ctx context.Context, f func(context.Context) err
 	if err != nil {
 		return err
 	}
-	err = panics.Run(func() error { return f(ctx) })
+	err = panics.Run(func() error { return s.nameTypes(ctx, f(ctx)) })
 	end(err == nil && errors.Is(context.Cause(ctx), errCanceled))
 	if err != nil && (errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)) {
 		if cause := context.Cause(ctx); cause != nil {

@@ -361,7 +361,7 @@ func (s *Session) dropUncommitted(committed bool) { s.dropView(s.ctx, committed)
 func (s *Session) dropView(ctx context.Context, committed bool) {
 	if s.view != nil {
 		v := s.view
-		s.view, s.names = nil, nil // names are looked up through the view
+		s.view, s.names, s.userTypes = nil, nil, nil // names are looked up through the view
 		s.viewActive.Store(nil)
 		v.Finish(ctx, committed)
 	}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -21,6 +22,7 @@ import (
 // that stands for the table's.
 type expressions struct {
 	s      *Session
+	ctx    context.Context // of the statement, for TypeName
 	checks map[string]*prepared
 	times  []timeLiteral // of the expression that was planned last
 }
@@ -51,7 +53,9 @@ func (x *expressions) timeless(text string, position int) string {
 }
 
 // TypeName implements ddl.ExprBinder.
-func (x *expressions) TypeName(n *ast.TypeName) (types.OID, int32, error) { return bind.TypeName(n) }
+func (x *expressions) TypeName(n *ast.TypeName) (types.OID, int32, error) {
+	return bind.TypeNameIn(x.s.statementEnv(x.ctx), n)
+}
 
 // BindDefault implements ddl.ExprBinder.
 func (x *expressions) BindDefault(ctx context.Context, e *ast.Node, column *catalog.Column) (string, error) {
@@ -69,7 +73,12 @@ func (x *expressions) BindDefault(ctx context.Context, e *ast.Node, column *cata
 	}
 	if got := p.columns[0].Type; got != column.Type.OID {
 		before = "SELECT CAST(("
-		if _, err := x.plan(ctx, fmt.Sprintf("%s%s) AS %s)", before, text, types.FormatType(column.Type.OID, column.Type.Mod)), nil); err != nil {
+		_, err := x.plan(ctx, fmt.Sprintf("%s%s) AS %s)", before, text, types.FormatType(column.Type.OID, column.Type.Mod)), nil)
+		literal := e.GetAConst().GetSval() != nil
+		if err != nil && literal && column.Type.OID.IsUser() {
+			return "", err
+		}
+		if err != nil || !literal && column.Type.OID.IsUser() && !bind.Assignable(got, column.Type.OID) {
 			return "", pgerror.Wrap(err, pgerrcode.DatatypeMismatch, "column %q is of type %s but default expression is of type %s",
 				column.Name, types.FormatType(column.Type.OID, -1), types.FormatType(got, -1)).WithHint("You will need to rewrite or cast the expression.")
 		}
@@ -175,6 +184,13 @@ func (x *expressions) EvalDefault(ctx context.Context, _ *catalog.Table, column 
 	if column.Identity != catalog.NoIdentity {
 		text = "nextval(" + catalog.RelationText(column.Sequence) + ")"
 	}
+	if text == "" && column.Type.Domain.IsDomain() {
+		d, err := x.s.statementEnv(ctx).Define(column.Type.Domain)
+		if err != nil {
+			return types.Null, false, err
+		}
+		text = cmp.Or(d.Default, "NULL") // the domain may refuse that
+	}
 	if text == "" {
 		return types.Null, true, nil
 	}
@@ -189,7 +205,7 @@ func (x *expressions) EvalDefault(ctx context.Context, _ *catalog.Table, column 
 			constant = false
 		}
 	})
-	v, err := x.s.evalConstant(ctx, e, column.Type.OID)
+	v, err := x.s.evalConstant(ctx, e, cmp.Or(column.Type.Domain, column.Type.OID))
 	if err == nil && !v.IsNull() {
 		v, err = types.ApplyTypmod(column.Type.OID, column.Type.Mod, false, v)
 	}
@@ -223,13 +239,18 @@ func (x *expressions) value(ctx context.Context, p *prepared, row []types.Datum)
 // BindUsing implements ddl.ExprBinder.
 func (x *expressions) BindUsing(ctx context.Context, e *ast.Node, table *catalog.Table, column *catalog.Column, to catalog.TypeRef) (func([]types.Datum) (types.Datum, error), error) {
 	text := catalog.QuoteIdent(column.Name)
+	if e == nil && to.OID.IsUser() && !bind.Assignable(column.Type.OID, to.OID) {
+		name := types.FormatType(to.Declared())
+		return nil, pgerror.New(pgerrcode.DatatypeMismatch, "column %q cannot be cast automatically to type %s", column.Name, name).
+			WithHint("You might need to specify \"USING %s::%s\".", text, name)
+	}
 	if e != nil {
 		var err error
 		if text, err = parser.DeparseExpr(e); err != nil {
 			return nil, err
 		}
 	}
-	p, err := x.rowPlan(ctx, fmt.Sprintf("CAST((%s) AS %s)", text, types.FormatType(to.OID, to.Mod)), table)
+	p, err := x.rowPlan(ctx, fmt.Sprintf("CAST((%s) AS %s)", text, types.FormatType(to.Declared())), table)
 	if err != nil {
 		return nil, err
 	}

@@ -77,7 +77,7 @@ func firstSelect(n *ast.Node) *ast.SelectStmt {
 // changeCatalog runs the part of a statement that makes or empties its table.
 func (s *Session) changeCatalog(ctx context.Context, st *parser.Statement, f func(context.Context, *ddl.Executor) (*catalog.Table, error)) (*catalog.Table, error) {
 	defer s.kvTxn().Latest()()
-	return f(s.catalogView().WithSteps(ctx), s.executor(st))
+	return f(s.catalogView().WithSteps(ctx), s.executor(ctx, st))
 }
 
 func (s *Session) createTableAs(ctx context.Context, st *parser.Statement, n *ast.CreateTableAsStmt) (int64, error) {

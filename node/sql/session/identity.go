@@ -115,7 +115,7 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 			return "", err
 		}
 		defer s.opens(st)()
-		return s.executor(st).Execute(s.catalogView().WithSteps(ctx), st.Node)
+		return s.executor(ctx, st).Execute(s.catalogView().WithSteps(ctx), st.Node)
 	}
 	return c
 }
@@ -128,8 +128,8 @@ func (s *Session) noticeDetail(message, detail string) {
 }
 
 // executor returns what runs a statement that defines something.
-func (s *Session) executor(st *parser.Statement) *ddl.Executor {
-	return &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s}, Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
+func (s *Session) executor(ctx context.Context, st *parser.Statement) *ddl.Executor {
+	return &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s, ctx: ctx}, Source: st.Text(), Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
 		ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s},
 		DefineView: definer{s, st}.defineView}
 }

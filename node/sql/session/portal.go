@@ -481,7 +481,7 @@ func (s *Session) renewTxn() {
 func (s *Session) annotateError(err error) error {
 	var exists *kv.ConditionFailedError
 	if errors.As(err, &exists) {
-		err = s.eng.duplicateKey(s, exists)
+		err = s.nameTypes(s.ctx, s.eng.duplicateKey(s, exists))
 	}
 	var pe *pgerror.Error
 	if errors.As(err, &pe) && pe.Table != "" && pe.Schema == "" {

@@ -49,9 +49,10 @@ func (p *prepared) replanIn(ctx context.Context, pc plan.Context) error {
 	if p.keyTable != 0 {
 		pc.Catalog = keyRelations{relations{s, searched}, p.keyTable}
 	}
+	pc.Env.Types = s.searchedTypes(ctx, searched)
 	pl, err := plan.Prepare(ctx, pc, p.st, p.paramTypes)
 	if err != nil {
-		return err
+		return s.nameTypes(ctx, err)
 	}
 	p.plan, p.path, p.schemas = pl, s.namePath(), searched
 	p.columns = wireColumns(pl)
@@ -65,8 +66,9 @@ func (s *Session) planContext(ctx context.Context) plan.Context {
 // statementEnv is the session's settings with names as this statement sees them.
 func (s *Session) statementEnv(ctx context.Context) *types.Env {
 	s.names = s.functions(ctx)
+	s.userTypes = s.names.Query.Catalog.Types(ctx, &s.names.Query.Path)
 	env := *s.env
-	env.Names = s.names
+	env.Names, env.Types = s.names, s.userTypes
 	return &env
 }
 
@@ -335,11 +337,10 @@ func (s *Session) runInto(ctx context.Context, p *prepared, out frontend.RowWrit
 
 // evalConstant evaluates an expression without columns, cast to a type.
 func (s *Session) evalConstant(ctx context.Context, n *ast.Node, to types.OID) (types.Datum, error) {
-	t, ok := types.Lookup(to)
-	if !ok {
+	if _, ok := types.Lookup(to); !ok {
 		return types.Null, pgerror.New(pgerrcode.UndefinedObject, "type with OID %d does not exist", to)
 	}
-	name := &ast.TypeName{Names: []*ast.Node{stringNode("pg_catalog"), stringNode(t.Name)}, Typemod: -1, Location: -1}
+	name := &ast.TypeName{TypeOid: uint32(to), Typemod: -1, Location: -1}
 	cast := &ast.Node{Node: &ast.Node_TypeCast{TypeCast: &ast.TypeCast{Arg: n, TypeName: name, Location: -1}}}
 	return s.evalScalar(ctx, cast)
 }
@@ -385,8 +386,10 @@ func (e *Engine) duplicateKey(s *Session, err *kv.ConditionFailedError) error {
 	for _, t := range s.written {
 		tables = append(tables, t)
 	}
+	env := *s.env
+	env.Types = nil // see nameTypes
 	// The block has ended, and a view of the catalog would open another.
-	return exec.DuplicateKey(tables, err, s.env, func(t *catalog.Table) bool { return s.mayRead(t, s.presentRights()) })
+	return exec.DuplicateKey(tables, err, &env, func(t *catalog.Table) bool { return s.mayRead(t, s.presentRights()) })
 }
 
 // wrote remembers the tables that the block writes, for errors that show at commit.

@@ -28,8 +28,8 @@ func (s *Session) sequenceValues() builtins.Sequences {
 }
 
 // resolveType resolves a type name of PREPARE.
-func (s *Session) resolveType(_ context.Context, n *ast.TypeName) (types.OID, error) {
-	oid, _, err := bind.TypeName(n)
+func (s *Session) resolveType(ctx context.Context, n *ast.TypeName) (types.OID, error) {
+	oid, _, err := bind.TypeNameIn(s.statementEnv(ctx), n)
 	return oid, err
 }
 

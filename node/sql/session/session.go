@@ -46,10 +46,11 @@ type Session struct {
 	keepPortals    func(keep func(frontend.Portal) bool)
 	started        time.Time
 
-	vars  *settings
-	env   *types.Env
-	names *pgcatalog.Functions // of the statement that runs, see outputNames
-	path  []string             // search_path, split
+	vars      *settings
+	env       *types.Env
+	names     *pgcatalog.Functions // of the statement that runs, see outputNames
+	userTypes *catalog.Types       // likewise, see outputTypes
+	path      []string             // search_path, split
 	// checkClient is client_connection_check_interval: the protocol asks for it at every message.
 	checkClient time.Duration
 	reported    map[string]string // ParameterStatus values that the client has

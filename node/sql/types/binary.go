@@ -57,6 +57,10 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 	case KindJSON:
 		return append(append(dst, 1), d.Str()...), nil // jsonb's version 1
 	case KindBytes:
+		if oid.IsEnum() {
+			dst = appendEnum(dst, oid, d, env)
+			return dst, env.PrintError()
+		}
 		return append(dst, d.Bytes()...), nil
 	case KindUUID:
 		u := d.UUID()
@@ -245,6 +249,8 @@ func parseTimeBinary(oid OID, typmod int32, b []byte) (Datum, error) {
 func parseOtherBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 	be := binary.BigEndian
 	switch {
+	case oid.IsUser():
+		return parseUserBinary(oid, b, env)
 	case oid == OIDOID || oid == OIDXID || oid == OIDCID || isReg(oid):
 		if len(b) != 4 {
 			return Null, errBinary(oid)
@@ -280,6 +286,9 @@ func parseArrayBinary(t *Type, typmod int32, b []byte, env *Env) (*Array, error)
 	ndim, elem := int(be.Uint32(b)), OID(be.Uint32(b[8:]))
 	if err := CheckDims(ndim); err != nil {
 		return nil, err
+	}
+	if elem >= firstNormalOID || t.Elem.IsUser() {
+		elem = t.Elem // as in PostgreSQL: the data may come from another cluster, where the type has another OID
 	}
 	if elem != t.Elem {
 		return nil, pgerror.New(pgerrcode.DatatypeMismatch, "binary data has array element type %d (%s) instead of expected %d (%s)",

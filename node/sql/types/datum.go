@@ -27,7 +27,7 @@ const (
 	KindDate      // days since 2000-01-01; MinInt32, MaxInt32 are -infinity, infinity
 	KindTime      // microseconds since midnight
 	KindString    // text, varchar, bpchar, name, json, unknown
-	KindBytes     // bytea
+	KindBytes     // bytea; enums, as Label.Key
 	KindUUID      // 16 bytes
 	KindNumeric   // *apd.Decimal
 	KindInterval  // *pgtime.Interval
@@ -85,7 +85,7 @@ func (d Datum) recordDepth() int32 {
 		return d.Record().depth
 	case KindArray:
 		n := int32(0)
-		if d.Array().Elem == OIDRecord {
+		if d.Array().Elem.IsRecord() {
 			for _, v := range d.Array().Values {
 				n = max(n, v.recordDepth())
 			}

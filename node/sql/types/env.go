@@ -15,6 +15,7 @@ type Env struct {
 	ByteaEscape      bool           // bytea_output = escape
 	IntervalISO      bool           // IntervalStyle = iso_8601; otherwise postgres
 	Names            NameResolver   // for regclass and its like; nil prints and reads digits only
+	Types            Catalog        // the user-defined types; nil prints and reads enum values in their pinned form only
 	// Stop is asked now and then while a long array or JSON text is read, or a long array is printed. After
 	// true, reading fails with ErrStopped. Printing leaves the rest out, and the caller drops the text.
 	Stop func() bool

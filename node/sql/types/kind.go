@@ -34,6 +34,9 @@ func KindOf(oid OID) Kind {
 	case OIDRecord:
 		return KindRecord
 	}
+	if oid.IsUser() {
+		return userKind(oid)
+	}
 	if isReg(oid) {
 		return KindInt
 	}

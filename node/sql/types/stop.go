@@ -15,7 +15,10 @@ func (e *Env) WithStop(stop func() bool) *Env {
 // AppendTextUntil is AppendText for values that may take seconds to print. It fails once stop says so.
 func AppendTextUntil(dst []byte, oid OID, d Datum, env *Env, stop func() bool) ([]byte, error) {
 	if d.Kind() != KindArray && d.Kind() != KindRecord {
-		return AppendText(dst, oid, d, env), nil
+		if dst = AppendText(dst, oid, d, env); oid.IsUser() {
+			return dst, env.PrintError()
+		}
+		return dst, nil
 	}
 	var err error
 	dst = AppendText(dst, oid, d, env.WithStop(func() bool {
@@ -24,6 +27,9 @@ func AppendTextUntil(dst []byte, oid OID, d Datum, env *Env, stop func() bool) (
 		}
 		return err != nil
 	}))
+	if err == nil {
+		err = env.PrintError()
+	}
 	return dst, err
 }
 

@@ -49,6 +49,9 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 	case KindString, KindJSON:
 		return append(dst, d.Str()...)
 	case KindBytes:
+		if oid.IsEnum() {
+			return appendEnum(dst, oid, d, env)
+		}
 		return AppendBytea(dst, d.Bytes(), env.orDefault().ByteaEscape)
 	case KindUUID:
 		return AppendUUID(dst, d.UUID())
@@ -148,6 +151,9 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 }
 
 func parseOtherText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
+	if oid.IsUser() {
+		return parseUser(oid, s, env)
+	}
 	if isReg(oid) {
 		v, err := parseReg(oid, s, env)
 		return NewInt(int64(v)), err
@@ -326,7 +332,7 @@ func appendReg(dst []byte, reg OID, v OID, env *Env) []byte {
 		}
 	}
 	if reg == OIDRegType {
-		if _, ok := Lookup(v); ok {
+		if _, ok := typesByOID[v]; ok {
 			return append(dst, FormatType(v, -1)...)
 		}
 	}

@@ -86,15 +86,18 @@ func indexTypes[K comparable](all []*Type, key func(*Type) K) map[K]*Type {
 // All returns the built-in types in OID order. Nobody may change them.
 func All() []*Type { return allTypes }
 
-// Lookup returns the built-in type with an OID.
+// Lookup returns the type with an OID. Of a user-defined type it has only what the OID says: see user.go.
 func Lookup(oid OID) (*Type, bool) {
+	if oid.IsUser() {
+		return userType(oid), true
+	}
 	t, ok := typesByOID[oid]
 	return t, ok
 }
 
-// MustLookup REQUIRES a built-in type's OID.
+// MustLookup REQUIRES a type's OID.
 func MustLookup(oid OID) *Type {
-	t, ok := typesByOID[oid]
+	t, ok := Lookup(oid)
 	if !ok {
 		panic(fmt.Sprintf("no built-in type has OID %d", oid))
 	}
@@ -134,9 +137,13 @@ var formatNames = map[OID]string{
 
 // FormatType is format_type(oid, typmod) for built-in types: character varying(10),
 // timestamp(3) without time zone, integer[]. A typmod of -1 is none. An unknown OID prints "???".
+// A user-defined type prints its pinned name, which catalog.Spell replaces before a client sees it.
 func FormatType(oid OID, typmod int32) string {
 	if oid == 0 {
 		return "-"
+	}
+	if oid.IsUser() {
+		return pinnedName(oid)
 	}
 	t, ok := typesByOID[oid]
 	if !ok {

@@ -19,6 +19,8 @@ type (
 	Alias                           = pg.Alias
 	AlterDatabaseSetStmt            = pg.AlterDatabaseSetStmt
 	AlterDatabaseStmt               = pg.AlterDatabaseStmt
+	AlterDomainStmt                 = pg.AlterDomainStmt
+	AlterEnumStmt                   = pg.AlterEnumStmt
 	AlterObjectSchemaStmt           = pg.AlterObjectSchemaStmt
 	AlterOwnerStmt                  = pg.AlterOwnerStmt
 	AlterRoleSetStmt                = pg.AlterRoleSetStmt
@@ -39,8 +41,11 @@ type (
 	CommonTableExpr                 = pg.CommonTableExpr
 	ConstrType                      = pg.ConstrType
 	ConstraintsSetStmt              = pg.ConstraintsSetStmt
+	CompositeTypeStmt               = pg.CompositeTypeStmt
 	Constraint                      = pg.Constraint
 	CopyStmt                        = pg.CopyStmt
+	CreateDomainStmt                = pg.CreateDomainStmt
+	CreateEnumStmt                  = pg.CreateEnumStmt
 	CreateExtensionStmt             = pg.CreateExtensionStmt
 	CreateRoleStmt                  = pg.CreateRoleStmt
 	CreateSchemaStmt                = pg.CreateSchemaStmt
@@ -83,6 +88,8 @@ type (
 	Node_AlterDatabaseSetStmt       = pg.Node_AlterDatabaseSetStmt
 	Node_AlterDatabaseStmt          = pg.Node_AlterDatabaseStmt
 	Node_AlterDefaultPrivilegesStmt = pg.Node_AlterDefaultPrivilegesStmt
+	Node_AlterDomainStmt            = pg.Node_AlterDomainStmt
+	Node_AlterEnumStmt              = pg.Node_AlterEnumStmt
 	Node_AlterObjectSchemaStmt      = pg.Node_AlterObjectSchemaStmt
 	Node_AlterOwnerStmt             = pg.Node_AlterOwnerStmt
 	Node_AlterRoleSetStmt           = pg.Node_AlterRoleSetStmt
@@ -301,6 +308,8 @@ const (
 	ObjectType_OBJECT_ATTRIBUTE                  = pg.ObjectType_OBJECT_ATTRIBUTE
 	ObjectType_OBJECT_COLUMN                     = pg.ObjectType_OBJECT_COLUMN
 	ObjectType_OBJECT_DATABASE                   = pg.ObjectType_OBJECT_DATABASE
+	ObjectType_OBJECT_DOMAIN                     = pg.ObjectType_OBJECT_DOMAIN
+	ObjectType_OBJECT_DOMCONSTRAINT              = pg.ObjectType_OBJECT_DOMCONSTRAINT
 	ObjectType_OBJECT_EVENT_TRIGGER              = pg.ObjectType_OBJECT_EVENT_TRIGGER
 	ObjectType_OBJECT_FOREIGN_TABLE              = pg.ObjectType_OBJECT_FOREIGN_TABLE
 	ObjectType_OBJECT_INDEX                      = pg.ObjectType_OBJECT_INDEX
@@ -310,6 +319,7 @@ const (
 	ObjectType_OBJECT_SEQUENCE                   = pg.ObjectType_OBJECT_SEQUENCE
 	ObjectType_OBJECT_TABCONSTRAINT              = pg.ObjectType_OBJECT_TABCONSTRAINT
 	ObjectType_OBJECT_TABLE                      = pg.ObjectType_OBJECT_TABLE
+	ObjectType_OBJECT_TYPE                       = pg.ObjectType_OBJECT_TYPE
 	ObjectType_OBJECT_VIEW                       = pg.ObjectType_OBJECT_VIEW
 	OnConflictAction_ONCONFLICT_NONE             = pg.OnConflictAction_ONCONFLICT_NONE
 	OnConflictAction_ONCONFLICT_UPDATE           = pg.OnConflictAction_ONCONFLICT_UPDATE

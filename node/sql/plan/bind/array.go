@@ -98,6 +98,12 @@ func (b *Binder) indirection(x *exprCtx, n *ast.A_Indirection) (expr.Expr, error
 			}
 			e = sub
 		case *ast.Node_String_:
+			if e.Type().IsComposite() {
+				if e, err = b.field(e, v.String_.Sval, location(n.Arg)); err != nil {
+					return nil, err
+				}
+				continue
+			}
 			row, ok := e.(*expr.Row)
 			col, isCol := e.(*expr.Col)
 			if isCol {

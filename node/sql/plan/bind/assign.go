@@ -1,6 +1,7 @@
 package bind
 
 import (
+	"cmp"
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -19,11 +20,11 @@ func (b *Binder) assign(e expr.Expr, a *catalog.Column, loc int32) (expr.Expr, e
 	if !ok {
 		return nil, b.mismatch(a, e.Type(), loc)
 	}
-	return out, nil
+	return b.inDomain(out, a.Type.Domain, assignment)
 }
 
 func (b *Binder) mismatch(a *catalog.Column, t types.OID, loc int32) error {
-	return b.errorf(loc, pgerrcode.DatatypeMismatch, "column \"%s\" is of type %s but expression is of type %s", a.Name, typeName(a.Type.OID), typeName(t)).
+	return b.errorf(loc, pgerrcode.DatatypeMismatch, "column \"%s\" is of type %s but expression is of type %s", a.Name, typeName(cmp.Or(a.Type.Domain, a.Type.OID)), typeName(t)).
 		WithHint("You will need to rewrite or cast the expression.")
 }
 
@@ -66,7 +67,7 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 			return out, b.errorf(-1, pgerrcode.GeneratedAlways, "column \"%s\" can only be updated to DEFAULT", a.Name).
 				WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", a.Name)
 		case e == nil:
-			e, err = b.expr(x, val)
+			e, err = b.exprFor(x, val, a.Type.OID)
 		}
 		if err != nil {
 			return out, err

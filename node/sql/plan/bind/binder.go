@@ -86,6 +86,7 @@ type Binder struct {
 	// records are the rows that columns of type record hold, for their fields' names.
 	records map[expr.ColID]*expr.Row
 	depth   int
+	domains int // whose checks are being bound
 	// bound counts the expressions of the text so far, expanded the nodes that BETWEEN and IN made of them.
 	bound, expanded int
 	numbers         types.Expansion // of the literals

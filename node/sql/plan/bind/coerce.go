@@ -29,6 +29,7 @@ const (
 	pathIO                      // through the text form
 	pathArray                   // element by element
 	pathEval                    // the same bits in PostgreSQL, another value here (int4 and oid)
+	pathRecord                  // an anonymous record becomes a composite type
 )
 
 // castPath is a way between two types.
@@ -47,8 +48,11 @@ func findCast(from, to types.OID, ctx castContext) (castPath, bool) {
 	if p, allowed, ok := tableCast(from, to); ok {
 		return p, ctx >= allowed
 	}
-	if to == types.OIDAny {
+	if to == types.OIDAny || to == types.OIDRecord && from.IsComposite() {
 		return castPath{kind: pathRelabel}, true
+	}
+	if from == types.OIDRecord && to.IsComposite() {
+		return castPath{kind: pathRecord}, true
 	}
 	if fe, te := elemType(from), elemType(to); fe != 0 && te != 0 && !isVector(from) && !isVector(to) {
 		if ep, ok := findCast(fe, te, ctx); ok {
@@ -71,12 +75,26 @@ func findCast(from, to types.OID, ctx castContext) (castPath, bool) {
 	return castPath{}, false
 }
 
+// Assignable reports whether an assignment converts values of one type to another.
+func Assignable(from, to types.OID) bool {
+	_, ok := findCast(from, to, assignment)
+	return ok
+}
+
 func isVector(t types.OID) bool { return t == types.OIDInt2Vector || t == types.OIDOIDVector }
 
 // coerce converts e to a type; false means that there is no such cast. mod is the target's
 // modifier (-1: none).
 func (b *Binder) coerce(e expr.Expr, to types.OID, mod int32, ctx castContext, loc int32) (expr.Expr, bool, error) {
+	if to.Element().IsDomain() {
+		return b.toDomain(e, to, ctx, loc)
+	}
 	switch x := e.(type) {
+	case *expr.Row:
+		if to.IsComposite() {
+			out, err := b.castRow(x, to, ctx, loc)
+			return out, true, err
+		}
 	case *expr.Const:
 		if x.Typ == types.OIDUnknown {
 			c, err := b.literal(x, to, mod, ctx)
@@ -166,6 +184,7 @@ func (b *Binder) literal(c *expr.Const, to types.OID, mod int32, ctx castContext
 	if err != nil {
 		return nil, b.at(err, c.Location)
 	}
+	b.usesValue(to, d, c.Location)
 	if b.opts.Literal != nil {
 		b.opts.Literal(c.Location, to, d)
 	}

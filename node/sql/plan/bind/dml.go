@@ -222,7 +222,7 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 				if err := identity(a); err != nil {
 					return nil, err
 				}
-				e, err := b.expr(x, it)
+				e, err := b.exprFor(x, it, a.Type.OID)
 				if err != nil {
 					return nil, err
 				}
@@ -262,7 +262,9 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 	}
 	for i := range q.cols {
 		if !ignored(attrs[cols[i]]) {
-			row[cols[i]] = q.cols[i].Ref()
+			if row[cols[i]], err = b.inDomain(q.cols[i].Ref(), attrs[cols[i]].Type.Domain, assignment); err != nil {
+				return nil, err
+			}
 		}
 	}
 	return &logical.Project{In: q.node, Columns: b.rowColumns(t, attrs), Exprs: row}, nil
@@ -275,6 +277,8 @@ func (b *Binder) defaultExpr(a *catalog.Column) (expr.Expr, error) {
 		return &expr.RowID{}, nil
 	case a.Identity != catalog.NoIdentity:
 		return b.assign(identityValue(a.Sequence), a, -1)
+	case a.Default == "" && a.Type.Domain != 0:
+		return b.domainDefault(a)
 	case a.Default == "":
 		return &expr.Const{Typ: a.Type.OID, TMod: a.Type.Mod, Location: -1}, nil
 	}
@@ -564,10 +568,14 @@ func (b *Binder) BulkInsert(t *catalog.Table, columns []string) (*logical.Insert
 		defaults[i] = e
 	}
 	n.Row, n.Given = b.rowColumns(t, n.Attrs), positions
-	var err error
+	domains, err := b.domainChecks(n.Attrs, n.Row, positions)
+	if err != nil {
+		return nil, nil, nil, err
+	}
 	if n.Computed, err = b.computed(t); err != nil {
 		return nil, nil, nil, err
 	}
 	n.Checks, err = b.checks(t, n.Attrs, n.Row)
+	n.Checks = append(domains, n.Checks...)
 	return n, positions, defaults, err
 }

@@ -323,6 +323,11 @@ func (b *Binder) rangeFunction(v *ast.RangeFunction, outer *scope, left []*nsIte
 		}
 		n.Funcs = append(n.Funcs, fn)
 	}
+	for _, f := range n.Funcs {
+		if err := b.spreadFields(f); err != nil {
+			return nil, nil, err
+		}
+	}
 	if len(v.Coldeflist) > 0 {
 		return nil, nil, b.unsupported(-1, "a column definition list")
 	}

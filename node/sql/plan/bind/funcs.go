@@ -182,6 +182,11 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 	if cast != nil {
 		return cast, nil
 	}
+	if c.oid == oidPgTypeof && !b.opts.written {
+		if domain := b.declaredDomain(x.scope, args[0]); domain != 0 {
+			return typeOfDomain(args, domain), nil
+		}
+	}
 	if n := len(args) - 1; c.spread && elemType(args[n].Type()) == 0 {
 		return nil, b.errorf(locs[n], pgerrcode.DatatypeMismatch, "VARIADIC argument must be an array")
 	}

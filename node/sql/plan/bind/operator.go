@@ -189,7 +189,10 @@ func (b *Binder) noOperator(op string, l, r expr.Expr, loc int32) error {
 var cmpOps = map[string]expr.CmpOp{"=": expr.EQ, "<>": expr.NE, "<": expr.LT, "<=": expr.LE, ">": expr.GT, ">=": expr.GE}
 
 // cmpFamily groups the types whose values compare with each other as they are held.
-func cmpFamily(t types.OID) byte {
+func cmpFamily(t types.OID) types.OID {
+	if t.IsEnum() {
+		return t // each is a family of its own
+	}
 	switch t {
 	case types.OIDInt2, types.OIDInt4, types.OIDInt8:
 		return 'i'

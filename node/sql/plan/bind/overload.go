@@ -250,7 +250,7 @@ func polymorphic(from, to []types.OID, result types.OID) (poly, bool) {
 			if f == types.OIDUnknown {
 				continue
 			}
-			if t == types.OIDAnyNonArray && elemType(f) != 0 || t == types.OIDAnyEnum {
+			if t == types.OIDAnyNonArray && elemType(f) != 0 || t == types.OIDAnyEnum && !f.IsEnum() {
 				return p, false
 			}
 			if p.elem != 0 && p.elem != f {

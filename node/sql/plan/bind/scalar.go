@@ -126,6 +126,14 @@ func (b *Binder) expr(x *exprCtx, n *ast.Node) (expr.Expr, error) {
 func (b *Binder) rowArgs(x *exprCtx, l []*ast.Node) ([]expr.Expr, error) {
 	out := make([]expr.Expr, 0, len(l))
 	for _, n := range l {
+		if fields, ok, err := b.expandFields(x, n); err != nil {
+			return nil, err
+		} else if ok {
+			for _, f := range fields {
+				out = append(out, f.e)
+			}
+			continue
+		}
 		e, err := b.expr(x, n)
 		if err != nil {
 			return nil, err
@@ -234,7 +242,11 @@ func (b *Binder) param(n *ast.ParamRef) (expr.Expr, error) {
 	for len(b.params) < int(n.Number) {
 		b.params = append(b.params, types.OIDUnknown)
 	}
-	return &expr.Param{Number: int(n.Number), Typ: b.params[n.Number-1], Location: n.Location}, nil
+	base, err := b.opts.Env.Declare(b.params[n.Number-1], -1)
+	if err != nil {
+		return nil, err
+	}
+	return b.inDomain(&expr.Param{Number: int(n.Number), Typ: base.OID, Location: n.Location}, base.Domain, implicit)
 }
 
 func (b *Binder) boolExpr(x *exprCtx, n *ast.BoolExpr) (expr.Expr, error) {
@@ -301,10 +313,14 @@ func (b *Binder) typeCast(x *exprCtx, n *ast.TypeCast) (expr.Expr, error) {
 		return nil, err
 	}
 	var e expr.Expr
-	if arr := n.Arg.GetAArrayExpr(); arr != nil && elemType(t) != 0 {
-		e, err = b.arrayExpr(x, arr, t)
+	base, err := b.opts.Env.Declare(t, mod)
+	if err != nil {
+		return nil, err
+	}
+	if arr := n.Arg.GetAArrayExpr(); arr != nil && elemType(base.OID) != 0 {
+		e, err = b.arrayExpr(x, arr, base.OID)
 	} else {
-		e, err = b.expr(x, n.Arg)
+		e, err = b.exprFor(x, n.Arg, base.OID)
 	}
 	if err != nil {
 		return nil, err

@@ -79,7 +79,7 @@ func (b *Binder) targetList(sc *scope, lv *level, list []*ast.Node, clause strin
 	var out []target
 	for _, n := range list {
 		rt := n.GetResTarget()
-		if l, ok, err := b.star(sc, rt.Val); err != nil {
+		if l, ok, err := b.star(x, rt.Val); err != nil {
 			return nil, err
 		} else if ok {
 			b.noteStar(sc, n)
@@ -103,15 +103,10 @@ func (b *Binder) targetList(sc *scope, lv *level, list []*ast.Node, clause strin
 }
 
 // star expands * and t.*.
-func (b *Binder) star(sc *scope, n *ast.Node) ([]target, bool, error) {
-	cr := n.GetColumnRef()
+func (b *Binder) star(x *exprCtx, n *ast.Node) ([]target, bool, error) {
+	sc, cr := x.scope, n.GetColumnRef()
 	if cr == nil {
-		if ind := n.GetAIndirection(); ind != nil {
-			if k := len(ind.Indirection); k > 0 && ind.Indirection[k-1].GetAStar() != nil {
-				return nil, false, b.unsupported(location(n), "row expansion via \"*\"")
-			}
-		}
-		return nil, false, nil
+		return b.expandFields(x, n)
 	}
 	if len(cr.Fields) == 0 || cr.Fields[len(cr.Fields)-1].GetAStar() == nil {
 		return nil, false, nil

@@ -189,6 +189,8 @@ func pathFn(p castPath, from, to types.OID, ctx castContext) (expr.Fn, expr.Vola
 	switch p.kind {
 	case pathEval:
 		return p.eval, expr.Immutable
+	case pathRecord:
+		return recordCast(to), expr.Stable
 	case pathFunc:
 		fn := p.proc.Fn(p.proc.Args, p.proc.Result)
 		if fn == nil {
@@ -265,7 +267,7 @@ func sessionDependent(t types.OID) bool {
 		types.OIDRegProcedure, types.OIDRegNamespace, types.OIDRegRole, types.OIDRegOper, types.OIDRegOperator, types.OIDRegCollation:
 		return true
 	}
-	return cat == 'D' || cat == 'T'
+	return cat == 'D' || cat == 'T' || t.IsUser() || t == types.OIDRecord
 }
 
 // readsAlike says that settings change how a type's values are written, but not how they are read.

@@ -6,14 +6,18 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// TypeName resolves a type name with its modifiers. Errors carry no position: the caller
-// knows the statement. Package ddl uses it for column types.
-func TypeName(n *ast.TypeName) (types.OID, int32, error) {
+// TypeName is TypeNameIn for the built-in types alone.
+func TypeName(n *ast.TypeName) (types.OID, int32, error) { return TypeNameIn(nil, n) }
+
+// TypeNameIn resolves a type name with its modifiers. Errors carry no position: the caller
+// knows the statement. The result may be a domain, which no value has as its type: see types.Env.Declare.
+func TypeNameIn(env *types.Env, n *ast.TypeName) (types.OID, int32, error) {
 	if n.TypeOid != 0 && len(n.Names) == 0 {
 		return types.OID(n.TypeOid), n.Typemod, nil
 	}
@@ -33,7 +37,10 @@ func TypeName(n *ast.TypeName) (types.OID, int32, error) {
 		ok = false
 	}
 	if !ok {
-		return 0, -1, pgerror.New(pgerrcode.UndefinedObject, "type \"%s\" does not exist", strings.Join(parts, "."))
+		var err error
+		if ty, err = userType(env, parts, len(n.ArrayBounds) > 0); err != nil {
+			return 0, -1, err
+		}
 	}
 	mod := int32(-1)
 	if len(n.Typmods) > 0 {
@@ -60,8 +67,35 @@ func TypeName(n *ast.TypeName) (types.OID, int32, error) {
 	return oid, mod, nil
 }
 
+// userType finds a user-defined type, or fails.
+func userType(env *types.Env, parts []string, array bool) (*types.Type, error) {
+	if env != nil && env.Types != nil {
+		schema := ""
+		if len(parts) > 1 {
+			schema = parts[len(parts)-2]
+		}
+		oid, err := env.Types.FindType(schema, parts[len(parts)-1])
+		if err != nil {
+			return nil, err
+		}
+		if oid != 0 {
+			return types.MustLookup(oid), nil
+		}
+	}
+	name := strings.Join(parts, ".")
+	if array {
+		name += "[]"
+	}
+	return nil, pgerror.New(pgerrcode.UndefinedObject, "type \"%s\" does not exist", name)
+}
+
 func (b *Binder) typeName(n *ast.TypeName) (types.OID, int32, error) {
-	oid, mod, err := TypeName(n)
+	oid, mod, err := TypeNameIn(b.opts.Env, n)
+	if oid != oid.Element() && len(n.ArrayBounds) == 0 { // _name: a pinned name would mean the element type
+		b.uses(catalog.ID(oid.Descriptor()), -1)
+	} else {
+		b.uses(catalog.ID(oid.Descriptor()), n.Location)
+	}
 	if pe, ok := errors.AsType[*pgerror.Error](err); ok && pe.Position == 0 {
 		pe.Position = b.st.Position(n.Location)
 	}

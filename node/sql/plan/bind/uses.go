@@ -4,8 +4,10 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // Uses are the objects that a statement's own text uses. A definition depends on them.
@@ -14,6 +16,8 @@ type Uses struct {
 	Objects []catalog.Object
 	// names has the descriptors of types and functions, by where their names begin in the text.
 	names map[int32]catalog.ID
+	// values has the pinned form of the constants that hold enum values, by where they begin.
+	values map[int32]string
 }
 
 // uses notes that the statement uses a type, a function or a member of an extension. id is the descriptor's. loc is
@@ -37,13 +41,37 @@ func (b *Binder) uses(id catalog.ID, loc int32) {
 	u.names[loc] = id
 }
 
+// usesValue notes a constant of a user-defined type, whose labels may be renamed.
+func (b *Binder) usesValue(t types.OID, v types.Datum, loc int32) {
+	u := b.opts.Uses
+	if u == nil || b.st != b.own || !t.IsUser() {
+		return
+	}
+	b.uses(catalog.ID(t.Descriptor()), -1)
+	if text := types.Text(t, v, nil); loc >= 0 && strings.Contains(text, types.PinnedValuePrefix) {
+		if u.values == nil {
+			u.values = map[int32]string{}
+		}
+		u.values[loc] = "'" + strings.ReplaceAll(text, "'", "''") + "'"
+	}
+}
+
+// stringConstant matches a string as the deparser writes it.
+var stringConstant = regexp.MustCompile(`^(?:[eE]'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*')`)
+
 // qualifiers matches the parts of a name before the last one.
 var qualifiers = regexp.MustCompile(`^(?:(?:"(?:[^"]|"")*"|[\pL_][\pL\pN_$]*)\.)*`)
 
 // pin pins the names of types and functions in text, which began at offset in the statement that was bound.
 func (u *Uses) pin(text string, offset int) string {
-	for _, loc := range slices.Backward(slices.Sorted(maps.Keys(u.names))) {
-		if at := int(loc) - offset; at >= 0 && at < len(text) {
+	places := slices.AppendSeq(slices.Collect(maps.Keys(u.names)), maps.Keys(u.values))
+	slices.Sort(places)
+	for _, loc := range slices.Backward(places) {
+		switch at := int(loc) - offset; {
+		case at < 0 || at >= len(text):
+		case u.values[loc] != "":
+			text = text[:at] + stringConstant.ReplaceAllLiteralString(text[at:], u.values[loc])
+		default:
 			text = text[:at] + catalog.PinnedSchema(u.names[loc]) + "." + qualifiers.ReplaceAllString(text[at:], "")
 		}
 	}

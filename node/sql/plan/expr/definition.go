@@ -188,6 +188,8 @@ func (d *definition) call(v *Call, casts bool) string {
 		return "(" + v.Name + " " + d.expr(v.Args[0], true) + ")"
 	case v.Cast == ImplicitCast && !casts:
 		return d.expr(v.Args[0], false)
+	case v.OID.Element().IsDomain():
+		return d.cast(v.Args[0], v.OID, -1)
 	case v.Cast != NotCast:
 		return d.cast(withoutCast(v), v.Typ, v.TMod)
 	case v.Syntax:

@@ -6,7 +6,6 @@ package opt
 import (
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/plan/logical"
-	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // push moves conditions towards the scans. preds hold above n; what it returns yields only
@@ -283,7 +282,7 @@ func strictCond(e expr.Expr, cols logical.Set) bool {
 	case *expr.Compare, *expr.Col, *expr.Call:
 		return nullIfNull(e, cols)
 	case *expr.IsNull:
-		return v.Neg && nullIfNull(v.Arg, cols) && v.Arg.Type() != types.OIDRecord
+		return v.Neg && nullIfNull(v.Arg, cols) && !v.Arg.Type().IsRecord()
 	case *expr.InList:
 		return nullIfNull(v.L, cols)
 	case *expr.AnyArray:

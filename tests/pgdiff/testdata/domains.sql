@@ -1,0 +1,88 @@
+-- Domains.
+CREATE DOMAIN posint AS int CHECK (VALUE > 0);
+CREATE DOMAIN small AS posint DEFAULT 3 NOT NULL CONSTRAINT below_ten CHECK (VALUE < 10);
+CREATE DOMAIN code AS varchar(3) CHECK (VALUE ~ '^[a-z]+$') CHECK (VALUE <> 'value');
+CREATE DOMAIN pair AS int[] CHECK (cardinality(VALUE) = 2);
+CREATE TYPE level AS ENUM ('low', 'mid', 'high');
+CREATE DOMAIN upper_level AS level DEFAULT 'mid' CHECK (VALUE > 'low');
+CREATE DOMAIN posint AS int;
+CREATE DOMAIN bad AS int NULL NOT NULL;
+CREATE DOMAIN bad AS int UNIQUE;
+CREATE DOMAIN bad AS anyelement;
+SELECT 5::posint, '7'::small, 'abcd'::code, NULL::posint, ARRAY[1, 2]::pair, 'high'::upper_level, 2::posint + 1, pg_typeof(1::posint)::text;
+SELECT 0::posint;
+SELECT 0::small;
+SELECT 10::small;
+SELECT NULL::small;
+SELECT '{1}'::pair;
+SELECT 'low'::upper_level;
+SELECT ARRAY[1, 0]::posint[];
+-- differs: the same error, without a position. Atoll checks the elements when the statement runs.
+SELECT '{1,0}'::posint[];
+SELECT '{1,2}'::posint[]::text;
+CREATE TABLE item (id posint PRIMARY KEY, n small, c code, l upper_level, many posint[]);
+INSERT INTO item (id) VALUES (1);
+INSERT INTO item VALUES (2, 9, 'ab', 'high', '{1,2}');
+INSERT INTO item (id) VALUES (-1);
+INSERT INTO item (id, n) VALUES (3, NULL);
+INSERT INTO item (id, c) VALUES (3, 'abcd');
+INSERT INTO item (id, c) VALUES (3, 'A');
+INSERT INTO item (id, many) VALUES (3, ARRAY[0]);
+INSERT INTO item (id, n) VALUES (3, true);
+INSERT INTO item (id, n) SELECT 3, 11;
+INSERT INTO item (id) VALUES (1) ON CONFLICT (id) DO UPDATE SET n = 0;
+UPDATE item SET n = n + 1;
+UPDATE item SET n = DEFAULT WHERE id = 2;
+SELECT id, n, c, l, many::text, pg_typeof(n)::text FROM item WHERE id > 0 ORDER BY id;
+PREPARE echo (small) AS SELECT $1 + 1;
+EXECUTE echo (4);
+EXECUTE echo (40);
+PREPARE put AS INSERT INTO item (id, n) VALUES ($1, $2);
+EXECUTE put (3, 5);
+
+-- ALTER DOMAIN checks the stored values, also those of domains over it.
+ALTER DOMAIN posint ADD CHECK (VALUE < 5);
+ALTER TABLE item DROP COLUMN many;
+ALTER DOMAIN posint ADD CHECK (VALUE < 5);
+ALTER DOMAIN posint ADD CONSTRAINT few CHECK (VALUE < 5) NOT VALID;
+EXECUTE put (4, 6);
+ALTER DOMAIN posint VALIDATE CONSTRAINT few;
+SELECT conname, convalidated, pg_get_constraintdef(oid) FROM pg_constraint WHERE contypid IN ('posint'::regtype, 'code'::regtype, 'upper_level'::regtype) AND conname <> 'upper_level_check' ORDER BY 1;
+UPDATE item SET n = 4 WHERE n = 5;
+ALTER DOMAIN posint VALIDATE CONSTRAINT few;
+ALTER DOMAIN posint RENAME CONSTRAINT few TO fewer;
+ALTER DOMAIN posint DROP CONSTRAINT few;
+ALTER DOMAIN posint DROP CONSTRAINT IF EXISTS few;
+ALTER DOMAIN posint DROP CONSTRAINT fewer;
+EXECUTE put (4, 6);
+DEALLOCATE ALL;
+ALTER DOMAIN code SET NOT NULL;
+ALTER DOMAIN code SET DEFAULT 'zz';
+UPDATE item SET c = DEFAULT;
+ALTER DOMAIN code SET NOT NULL;
+ALTER DOMAIN code DROP DEFAULT;
+INSERT INTO item (id) VALUES (5);
+INSERT INTO item (id, c) VALUES (5, 'x');
+ALTER TABLE item ADD COLUMN c2 code;
+ALTER TABLE item ADD COLUMN n2 small, ADD COLUMN p posint, ADD COLUMN plain int DEFAULT 0;
+ALTER TABLE item ALTER plain TYPE posint;
+ALTER DOMAIN code DROP NOT NULL;
+ALTER DOMAIN level DROP NOT NULL;
+SELECT * FROM item ORDER BY id;
+
+-- Catalogs
+ALTER DOMAIN code RENAME TO tag;
+COMMENT ON DOMAIN tag IS 'three letters';
+SELECT typname, typtype, typcategory, typlen, typbasetype::regtype::text, typtypmod, typndims, typnotnull, typdefault, typcollation, typinput::text, typoutput::text, obj_description(oid, 'pg_type') FROM pg_type WHERE typname IN ('posint', 'small', 'tag', 'pair', '_tag') ORDER BY 1;
+SELECT attname, format_type(atttypid, atttypmod), attnotnull FROM pg_attribute WHERE attrelid = 'item'::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum;
+SELECT column_name, data_type, udt_name, domain_name, is_nullable, character_maximum_length FROM information_schema.columns WHERE table_name = 'item' AND column_name IN ('id', 'c', 'l') ORDER BY 1;
+SELECT domain_name, data_type, udt_name, domain_default, character_maximum_length FROM information_schema.domains WHERE domain_schema = 'pgdiff' ORDER BY 1;
+
+DROP DOMAIN level;
+DROP DOMAIN tag;
+DROP DOMAIN tag, pair CASCADE;
+DROP TYPE level;
+DROP TYPE level CASCADE;
+DROP TABLE item;
+DROP DOMAIN posint;
+DROP DOMAIN IF EXISTS small, posint, tag;
