@@ -105,8 +105,6 @@ const (
 
 	// NoDrain lets a schema change go on while nodes still use older versions (S27).
 	NoDrain
-	// UnlockedParents checks a foreign key without a lock on the referenced row (S26).
-	UnlockedParents
 	// KeptEntries keeps the index entries of deleted rows. It is in the simulator's own workload.
 	KeptEntries
 )

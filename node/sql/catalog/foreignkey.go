@@ -52,10 +52,34 @@ func (t *Table) ConstraintByID(id ID) *Constraint {
 	return nil
 }
 
+// DeferrableKey reports whether a constraint is a deferrable unique or primary key. Its index is a secondary one
+// that is not Unique, because it holds duplicates until the check.
+func (c *Constraint) DeferrableKey() bool { return c.Deferrable && c.Kind != ForeignKeyConstraint }
+
+// DeferrableKeyOf returns the DeferrableKey that an index belongs to, or nil.
+func (t *Table) DeferrableKeyOf(ix *Index) *Constraint {
+	for i := range t.Constraints {
+		if c := &t.Constraints[i]; c.Index == ix.ID && c.DeferrableKey() {
+			return c
+		}
+	}
+	return nil
+}
+
+// PrimaryKey returns the primary key's constraint, or nil. Unless it is deferrable, its index is t.Primary.
+func (t *Table) PrimaryKey() *Constraint {
+	for i := range t.Constraints {
+		if t.Constraints[i].Kind == PrimaryKeyConstraint {
+			return &t.Constraints[i]
+		}
+	}
+	return nil
+}
+
 // ChecksLater reports whether rows that are written to the table are checked after the write.
 func (t *Table) ChecksLater() bool {
 	for i := range t.Constraints {
-		if t.Constraints[i].Kind == ForeignKeyConstraint {
+		if c := &t.Constraints[i]; c.Kind == ForeignKeyConstraint || c.Deferrable {
 			return true
 		}
 	}

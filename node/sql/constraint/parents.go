@@ -6,7 +6,6 @@ import (
 
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
-	"github.com/atolldb/atoll/node/planted"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/exec/rowio"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -14,14 +13,12 @@ import (
 )
 
 // entry returns the key in the referenced index for values of the referenced columns.
-func (k *foreignKey) entry(values []types.Datum) (key keys.Key, err error) {
-	key = slices.Clone(k.index.Prefix())
+func (k *foreignKey) entry(values []types.Datum) (keys.Key, error) {
+	ordered := make([]types.Datum, len(values))
 	for i, c := range k.index.Index.Columns {
-		if key, err = k.index.AppendKeyValue(key, i, values[slices.Index(k.RefColumns, c.Column)]); err != nil {
-			return nil, err
-		}
+		ordered[i] = values[slices.Index(k.RefColumns, c.Column)]
 	}
-	return key, nil
+	return keyOf(k.index, ordered)
 }
 
 // parentEntry is entry for values of the referencing columns; nil if no row can match them.
@@ -38,31 +35,6 @@ func (k *foreignKey) parentEntry(values []types.Datum) (keys.Key, error) {
 		}
 	}
 	return k.entry(converted)
-}
-
-// distinct returns keys in order and each once, without nil. Transactions that lock in one order meet fewer deadlocks.
-func distinct(ks []keys.Key) []keys.Key {
-	ks = slices.DeleteFunc(slices.Clone(ks), func(k keys.Key) bool { return k == nil })
-	slices.SortFunc(ks, slices.Compare)
-	return slices.CompactFunc(ks, keys.Key.Equal)
-}
-
-// readEach reads keys, as many at a time as one answer holds. f must not keep values: rows may be large.
-func readEach(ctx context.Context, t *txn.Txn, ks []keys.Key, opts txn.ReadOptions, f func(i int, r *kv.GetResponse) error) error {
-	opts.Partly = true
-	for done := 0; done < len(ks); {
-		answers, err := t.GetMany(ctx, ks[done:], opts)
-		if err != nil {
-			return err
-		}
-		for i := range answers {
-			if err := f(done+i, &answers[i]); err != nil {
-				return err
-			}
-		}
-		done += len(answers)
-	}
-	return nil
 }
 
 // keySet is a set of index entries.
@@ -107,9 +79,6 @@ func (k *foreignKey) haveParents(ctx context.Context, batch []event) (bool, erro
 
 // keyShare is how parents are locked.
 func (k *foreignKey) keyShare() txn.ReadOptions {
-	if planted.On(planted.UnlockedParents) {
-		return txn.ReadOptions{}
-	}
 	return txn.ReadOptions{Lock: kv.LockKeyShare, LockTimeout: k.env.LockTimeout, Guard: true}
 }
 
@@ -174,20 +143,12 @@ func (k *foreignKey) lockByEntries(ctx context.Context, entries []keys.Key) (key
 
 // rowsOf returns the entries that the snapshot shows, and the primary keys of their rows.
 func (k *foreignKey) rowsOf(ctx context.Context, entries []keys.Key) (present, rows []keys.Key, err error) {
-	var columns []rowio.Column
-	for _, c := range k.parent.Primary.Columns {
-		pos := columnPosition(k.parent, c.Column)
-		columns = append(columns, rowio.Column{Pos: pos, Slot: pos})
-	}
-	reader, row := k.codec.NewReader(k.index, columns), make([]types.Datum, len(k.parent.Columns))
+	primaryKey := primaryKeys(k.codec, k.index)
 	err = readEach(ctx, k.env.Txn, entries, txn.ReadOptions{}, func(i int, r *kv.GetResponse) error {
 		if !r.Exists {
 			return nil
 		}
-		if err := reader.Decode(entries[i], r.Value, row); err != nil {
-			return err
-		}
-		key, err := k.codec.Indexes[0].EncodeKey(row)
+		key, err := primaryKey(entries[i], r.Value)
 		present, rows = append(present, entries[i]), append(rows, key)
 		return err
 	})
@@ -214,14 +175,11 @@ func (k *foreignKey) anyUnchanged(ctx context.Context, events []event) (found bo
 	if err != nil {
 		return false, err
 	}
-	n, primary := len(k.Columns), codec.Indexes[0]
+	n := len(k.Columns)
 	rows := make([]keys.Key, len(events))
 	for i := range events {
-		rows[i] = slices.Clone(primary.Prefix())
-		for j, v := range events[i].values[n:] {
-			if rows[i], err = primary.AppendKeyValue(rows[i], j, v); err != nil {
-				return false, err
-			}
+		if rows[i], err = keyOf(codec.Indexes[0], events[i].values[n:]); err != nil {
+			return false, err
 		}
 	}
 	err = readEach(ctx, k.env.Txn, rows, txn.ReadOptions{}, func(i int, r *kv.GetResponse) error {
@@ -235,34 +193,18 @@ func (k *foreignKey) anyUnchanged(ctx context.Context, events []event) (found bo
 	return found, err
 }
 
-// Validate checks a foreign key for all rows of its table, and locks nothing. It reads both tables at one snapshot.
-// REQUIRES: all later writes enforce the key.
+// Validate checks a foreign key or a deferrable unique key for all rows, at one snapshot. It locks nothing.
+// REQUIRES: all later writes enforce the constraint.
 func Validate(ctx context.Context, env Env, t *catalog.Table, c *catalog.Constraint) error {
 	defer env.Txn.Latest()()
+	if c.Kind != catalog.ForeignKeyConstraint {
+		return validateUnique(ctx, &env, t, c)
+	}
 	k, err := resolve(ctx, &env, t, c)
 	if err != nil {
 		return err
 	}
-	span := t.IndexSpan(&t.Primary)
-	env.Txn.StepWithin()
-	// Migrations add most keys to empty tables. Those need no look at the clocks.
-	if first, err := env.Txn.Scan(ctx, span, txn.ScanOptions{MaxRows: 1}); err != nil || len(first.Rows) == 0 && first.Resume == nil {
-		return err
-	}
-	env.Txn.StepWithin()
-	if err := env.Txn.Settle(ctx, true); err != nil {
-		return err
-	}
-	for {
-		page, err := env.Txn.Scan(ctx, span, txn.ScanOptions{MaxRows: batchEvents})
-		if err != nil {
-			return err
-		}
-		if err := k.validateRows(ctx, page.Rows); err != nil || page.Resume == nil {
-			return err
-		}
-		span = *page.Resume
-	}
+	return scanAll(ctx, env.Txn, t.IndexSpan(&t.Primary), func(rows []kv.KeyValue) error { return k.validateRows(ctx, rows) })
 }
 
 func (k *foreignKey) validateRows(ctx context.Context, rows []kv.KeyValue) error {

@@ -20,6 +20,8 @@ const (
 	keyDeleted
 	// keyUpdated has the old referenced key of a row, then the new one.
 	keyUpdated
+	// keyWritten has a row's new value of a deferrable unique key.
+	keyWritten
 )
 
 // action returns what a constraint does about this kind of event. Only catalog.NoAction can be deferred.

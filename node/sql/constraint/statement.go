@@ -1,6 +1,6 @@
-// Package constraint enforces the constraints that one row can't decide: foreign keys. The write operators
-// report each changed row. At the end of the statement, or of the transaction if the constraint is deferred,
-// the keys are checked in batches and the referential actions run.
+// Package constraint enforces the constraints that one row can't decide: foreign keys and deferrable unique keys.
+// The write operators report each changed row. At the end of the statement, or of the transaction if the
+// constraint is deferred, the keys are checked in batches and the referential actions run.
 //
 // # Why no row loses its parent
 //
@@ -65,11 +65,16 @@ func (s *Statement) Changed(t *catalog.Table, old, row []types.Datum) error {
 			}
 		}
 	}
-	for i := range t.Constraints {
-		if c := &t.Constraints[i]; row != nil && c.Kind == catalog.ForeignKeyConstraint && !c.Disabled {
-			if err := s.childChanged(t, c, old, row); err != nil {
-				return err
-			}
+	for i := 0; i < len(t.Constraints) && row != nil; i++ {
+		var err error
+		switch c := &t.Constraints[i]; {
+		case c.Kind == catalog.ForeignKeyConstraint && !c.Disabled:
+			err = s.childChanged(t, c, old, row)
+		case c.DeferrableKey():
+			err = s.uniqueChanged(t, c, old, row)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -184,6 +189,9 @@ func (s *Statement) apply(ctx context.Context, batch []event) (failed bool, err 
 	action := g.kind.action(c)
 	if action == catalog.NoAction && s.deferred.defers(c) {
 		return false, s.deferred.add(batch)
+	}
+	if g.kind == keyWritten {
+		return s.applyUnique(ctx, t, c, batch)
 	}
 	k, err := resolve(ctx, &s.env, t, c)
 	if err != nil {

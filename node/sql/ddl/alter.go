@@ -23,7 +23,7 @@ type alteration struct {
 	convert map[catalog.ColumnID]func([]types.Datum) (types.Datum, error) // changed types
 	primary bool                                                          // the primary index is rebuilt
 
-	validate []catalog.ID // foreign keys to be verified
+	validate []catalog.ID // foreign keys and deferrable unique keys to be verified
 }
 
 // newAlteration begins to change a table that is locked.
@@ -144,7 +144,7 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 	switch cmd.Subtype {
 	case ast.AlterTableType_AT_AddConstraint:
 		c := cmd.Def.GetConstraint()
-		if c.Contype != ast.ConstrType_CONSTR_UNIQUE || c.Indexname != "" {
+		if c.Contype != ast.ConstrType_CONSTR_UNIQUE || c.Indexname != "" || c.Deferrable {
 			return false, nil
 		}
 		if small, err := x.takesSmall(ctx, t); small || err != nil {
@@ -159,7 +159,7 @@ func (x *Executor) alterOnline(ctx context.Context, t *catalog.Table, s *ast.Alt
 		return true, x.buildOnline(ctx, t, &scratch.Indexes[len(scratch.Indexes)-1], &con, false)
 	case ast.AlterTableType_AT_DropConstraint:
 		con := t.ConstraintByName(cmd.Name)
-		if con == nil || con.Kind != catalog.UniqueConstraint {
+		if con == nil || con.Kind != catalog.UniqueConstraint || con.Deferrable {
 			return false, nil
 		}
 		if needed, err := cat.IndexNeeded(ctx, t, t.IndexByID(con.Index)); needed || err != nil {
@@ -263,7 +263,7 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 		if err != nil {
 			return err
 		}
-		if t.Primary.HasColumn(c.ID) {
+		if key := t.PrimaryKey(); key != nil && contains(key.Columns, c.ID) {
 			return pgerror.New(pgerrcode.InvalidTableDefinition, "column %q is in a primary key", c.Name)
 		}
 		if c.Identity != catalog.NoIdentity {
@@ -441,7 +441,13 @@ func (a *alteration) addKey(ctx context.Context, c *ast.Constraint, cols []strin
 	if err := a.key(ctx, c, cols); err != nil {
 		return err
 	}
-	if c.Contype != ast.ConstrType_CONSTR_PRIMARY {
+	if c.Deferrable {
+		key := t.Constraints[len(t.Constraints)-1]
+		if a.validate = append(a.validate, key.ID); key.Kind == catalog.PrimaryKeyConstraint {
+			a.notNull = append(a.notNull, key.Columns...)
+		}
+	}
+	if c.Contype != ast.ConstrType_CONSTR_PRIMARY || c.Deferrable {
 		setSuffix(t, &t.Indexes[len(t.Indexes)-1])
 		return nil
 	}
@@ -490,7 +496,7 @@ func (a *alteration) finish(ctx context.Context) error {
 	if err := cat.Write(ctx, t); err != nil {
 		return err
 	}
-	if err := a.validateForeignKeys(ctx); err != nil {
+	if err := a.validateKeys(ctx); err != nil {
 		return err
 	}
 	return a.enterNames(ctx)

@@ -17,7 +17,7 @@ import (
 
 // RowChecks is what definitions need of the checks that run after writes. The session implements it.
 type RowChecks interface {
-	// Validate checks a foreign key for all rows. Both tables are stored as the statement leaves them.
+	// Validate checks a foreign key or a deferrable unique key for all rows. The tables are stored already.
 	Validate(ctx context.Context, t *catalog.Table, c *catalog.Constraint) error
 	// Pending reports whether the transaction has deferred checks for its changes of a table.
 	Pending(ctx context.Context, table catalog.ID) (bool, error)
@@ -246,13 +246,14 @@ func setReferencing(t *catalog.Table, c *catalog.Constraint, f newForeignKey) (e
 func setReferenced(parent *catalog.Table, c *catalog.Constraint, names []string) (err error) {
 	c.RefTable = parent.ID
 	if len(names) == 0 {
-		if parent.Primary.ID == 0 {
+		key := parent.PrimaryKey()
+		switch {
+		case key == nil:
 			return pgerror.New(pgerrcode.UndefinedObject, "there is no primary key for referenced table \"%s\"", parent.Name)
+		case key.Deferrable:
+			return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "cannot use a deferrable primary key for referenced table \"%s\"", parent.Name)
 		}
-		for _, k := range parent.Primary.Columns {
-			c.RefColumns = append(c.RefColumns, k.Column)
-		}
-		c.Index = parent.Primary.ID
+		c.RefColumns, c.Index = slices.Clone(key.Columns), key.Index
 		return nil
 	}
 	if c.RefColumns, err = foreignKeyColumns(parent, names); err != nil {
@@ -266,10 +267,13 @@ func setReferenced(parent *catalog.Table, c *catalog.Constraint, names []string)
 			c.Index = ix.ID
 		}
 	}
-	if c.Index == 0 {
-		return pgerror.New(pgerrcode.InvalidForeignKey, "there is no unique constraint matching given keys for referenced table \"%s\"", parent.Name)
+	switch {
+	case c.Index != 0:
+		return nil
+	case slices.ContainsFunc(parent.PublicIndexes(), func(ix *catalog.Index) bool { return hasKey(ix, c.RefColumns) && parent.DeferrableKeyOf(ix) != nil }):
+		return pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "cannot use a deferrable unique constraint for referenced table \"%s\"", parent.Name)
 	}
-	return nil
+	return pgerror.New(pgerrcode.InvalidForeignKey, "there is no unique constraint matching given keys for referenced table \"%s\"", parent.Name)
 }
 
 // hasKey reports whether an index's key is these distinct columns, in any order.

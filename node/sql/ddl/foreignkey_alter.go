@@ -93,19 +93,24 @@ func switchesForeignKeys(t *catalog.Table, cmd *ast.AlterTableCmd) bool {
 	return all && (t.ChecksLater() || len(t.ReferencedBy) > 0)
 }
 
-// validateForeignKeys checks the rows for the keys that are new, or have a column of another type now, on either
-// side. REQUIRES: the table is stored.
-func (a *alteration) validateForeignKeys(ctx context.Context) error {
+// validateKeys checks the rows for the foreign keys and deferrable unique keys that are new, or have a column of
+// another type now. REQUIRES: the table is stored.
+func (a *alteration) validateKeys(ctx context.Context) error {
 	t := a.t
 	converted := func(columns []catalog.ColumnID) bool {
 		return slices.ContainsFunc(columns, func(id catalog.ColumnID) bool { return a.convert[id] != nil })
 	}
 	for i := range t.Constraints {
-		c := &t.Constraints[i]
-		if c.Kind == catalog.ForeignKeyConstraint && (converted(c.Columns) || slices.Contains(a.validate, c.ID)) {
-			if err := a.x.revalidate(ctx, t.ID, c.ID); err != nil {
-				return err
-			}
+		var err error
+		switch c := &t.Constraints[i]; {
+		case !converted(c.Columns) && !slices.Contains(a.validate, c.ID):
+		case c.DeferrableKey():
+			err = a.x.Checks.Validate(ctx, t, c)
+		case c.Kind == catalog.ForeignKeyConstraint:
+			err = a.x.revalidate(ctx, t.ID, c.ID)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	for _, r := range t.ReferencedBy {

@@ -346,17 +346,14 @@ func (b *tableBuilder) key(ctx context.Context, c *ast.Constraint, cols []string
 	if c.Indexname != "" {
 		return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "cannot use an existing index in CREATE TABLE"), c.Location)
 	}
-	if c.Deferrable || c.Initdeferred {
-		return x.at(pgerror.New(pgerrcode.FeatureNotSupported, "deferrable constraints are not supported yet"), c.Location)
-	}
 	primary := c.Contype == ast.ConstrType_CONSTR_PRIMARY
-	if primary && t.Primary.ID != 0 {
+	if primary && t.PrimaryKey() != nil {
 		return x.at(pgerror.New(pgerrcode.InvalidTableDefinition, "multiple primary keys for table %q are not allowed", t.Name), c.Location)
 	}
 	if len(cols) > catalog.MaxIndexColumns {
 		return pgerror.New(pgerrcode.TooManyColumns, "cannot use more than %d columns in an index", catalog.MaxIndexColumns)
 	}
-	ix := catalog.Index{Unique: true, Primary: primary, Constraint: true, NullsNotDistinct: c.NullsNotDistinct, State: catalog.StatePublic}
+	ix := catalog.Index{Unique: !c.Deferrable, Primary: primary && !c.Deferrable, Constraint: true, NullsNotDistinct: c.NullsNotDistinct, State: catalog.StatePublic}
 	var ids []catalog.ColumnID
 	for _, name := range cols {
 		col := t.ColumnByName(name)
@@ -384,7 +381,7 @@ func (b *tableBuilder) key(ctx context.Context, c *ast.Constraint, cols []string
 		if col == nil {
 			return x.at(pgerror.New(pgerrcode.UndefinedColumn, "column %q named in key does not exist", name), c.Location)
 		}
-		if !primary { // the primary index holds every column
+		if !ix.Primary { // the primary index holds every column
 			ix.Stored = append(ix.Stored, col.ID)
 		}
 	}
@@ -414,12 +411,14 @@ func (b *tableBuilder) key(ctx context.Context, c *ast.Constraint, cols []string
 	kind := catalog.UniqueConstraint
 	if primary {
 		kind = catalog.PrimaryKeyConstraint
+	}
+	if ix.Primary {
 		t.Primary = ix
 	} else {
 		t.Indexes = append(t.Indexes, ix)
 	}
 	t.Constraints = append(t.Constraints, catalog.Constraint{ID: id + 1, Name: ix.Name, Kind: kind, Columns: ids, Index: id,
-		State: catalog.StatePublic, Validated: true})
+		State: catalog.StatePublic, Validated: true, Deferrable: c.Deferrable, Deferred: c.Initdeferred})
 	b.added = append(b.added, ix.Name)
 	return nil
 }

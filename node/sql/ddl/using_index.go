@@ -25,7 +25,7 @@ func (a *alteration) keyUsingIndex(ctx context.Context, c *ast.Constraint) error
 	switch {
 	case c.Deferrable || c.Initdeferred:
 		return a.x.at(pgerror.New(pgerrcode.FeatureNotSupported, "a deferrable constraint USING INDEX is not supported yet"), c.Location)
-	case primary && t.Primary.ID != 0:
+	case primary && t.PrimaryKey() != nil:
 		return pgerror.New(pgerrcode.InvalidTableDefinition, "multiple primary keys for table %q are not allowed", t.Name)
 	}
 	if name := a.x.name(c.Conname); name != "" && name != ix.Name {

@@ -22,7 +22,7 @@ func (s *snapshot) indexDef(t *catalog.Table, ix *catalog.Index, column int, pre
 	}
 	var b strings.Builder
 	b.WriteString("CREATE ")
-	if ix.Unique {
+	if ix.Unique || t.DeferrableKeyOf(ix) != nil {
 		b.WriteString("UNIQUE ")
 	}
 	b.WriteString("INDEX " + catalog.QuoteIdent(ix.Name) + " ON ")

@@ -321,9 +321,11 @@ func pgIndex(s *scan) error {
 				options = append(options, o)
 			}
 			exprs, predicate := snap.indexExprs(ix, s.q.Path)
+			key := t.DeferrableKeyOf(ix)
+			primary := ix.Primary || key != nil && key.Kind == catalog.PrimaryKeyConstraint
 			err := s.row("indexprs", exprs, "indpred", predicate, "indexrelid", ix.ID, "indrelid", t.ID, "indnatts", len(ix.Columns)+len(ix.Stored), "indnkeyatts", len(ix.Columns),
-				"indisunique", ix.Unique, "indnullsnotdistinct", ix.NullsNotDistinct, "indisprimary", ix.Primary, "indisexclusion", false,
-				"indimmediate", true, "indisclustered", false, "indisvalid", ix.State == catalog.StatePublic, "indcheckxmin", false,
+				"indisunique", ix.Unique || key != nil, "indnullsnotdistinct", ix.NullsNotDistinct, "indisprimary", primary, "indisexclusion", false,
+				"indimmediate", key == nil, "indisclustered", false, "indisvalid", ix.State == catalog.StatePublic, "indcheckxmin", false,
 				"indisready", ix.State >= catalog.StateWriteOnly, "indislive", true, "indisreplident", false,
 				"indkey", ordinals(indexColumns(ix)), "indcollation", collations, "indclass", classes, "indoption", options)
 			if err != nil {

@@ -370,6 +370,9 @@ func (b *Binder) conflict(c *ast.OnConflictClause, rel *Relation, n *logical.Ins
 	if out.Arbiters, err = b.arbiters(c, n, v); err != nil {
 		return nil, err
 	}
+	if err := refuseDeferrable(rel, out.Arbiters); err != nil {
+		return nil, err
+	}
 	if !out.Update {
 		return out, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/opclass"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/plan/logical"
 	"github.com/atolldb/atoll/node/sql/plan/prove"
@@ -44,7 +45,7 @@ func (b *Binder) infer(c *ast.InferClause, n *logical.Insert, alias string) ([]*
 	}
 	var out []*catalog.Index
 	for _, ix := range t.WritableIndexes() {
-		if !ix.Unique && !ix.Primary || ix.State != 0 && !ix.State.Readable() && !ix.Unread {
+		if !ix.Unique && !ix.Primary && t.DeferrableKeyOf(ix) == nil || ix.State != 0 && !ix.State.Readable() && !ix.Unread {
 			continue
 		}
 		x := n.Computed.Indexes[ix.ID]
@@ -56,6 +57,21 @@ func (b *Binder) infer(c *ast.InferClause, n *logical.Insert, alias string) ([]*
 		return nil, b.errorf(-1, pgerrcode.InvalidColumnReference, "there is no unique or exclusion constraint matching the ON CONFLICT specification")
 	}
 	return out, nil
+}
+
+// refuseDeferrable refuses arbiters that are checked only later. nil means all unique indexes.
+func refuseDeferrable(rel *Relation, arbiters []*catalog.Index) error {
+	if arbiters == nil {
+		arbiters = rel.Table.WritableIndexes()
+	}
+	for _, ix := range arbiters {
+		if key := rel.Table.DeferrableKeyOf(ix); key != nil {
+			e := pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters")
+			e.Schema, e.Table, e.Constraint = rel.Schema, rel.Table.Name, key.Name
+			return e
+		}
+	}
+	return nil
 }
 
 func (b *Binder) inferredKey(c *ast.InferClause, e *ast.IndexElem, t *catalog.Table, row *tableRow) (k inferredKey, err error) {
