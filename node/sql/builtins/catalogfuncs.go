@@ -359,23 +359,7 @@ func unquoteIdent(s string) string {
 
 // procTextFuncs print the signatures of the built-in functions.
 func procTextFuncs(r *registry) {
-	proc := func(f func(p *Proc) (string, bool)) Eval {
-		return func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-			p, ok := ProcByOID(oidOf(a[0]))
-			if !ok {
-				return types.Null, nil
-			}
-			s, ok := f(p)
-			if !ok {
-				return types.Null, nil
-			}
-			return str(s)
-		}
-	}
-	r.fn(proc(func(p *Proc) (string, bool) { return p.arguments(true), true }), "pg_get_function_arguments")
-	r.fn(proc(func(p *Proc) (string, bool) { return p.arguments(false), true }), "pg_get_function_identity_arguments")
-	r.fn(proc(func(p *Proc) (string, bool) { return p.resultText(), p.Kind != 'p' }), "pg_get_function_result")
-	r.fn(func(*EvalContext, []types.Datum) (types.Datum, error) { return types.Null, nil }, "pg_get_function_sqlbody")
+	routineTextFuncs(r)
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 		var out []string
 		for _, v := range a[0].Array().Values {

@@ -24,6 +24,7 @@ type EvalContext struct {
 	Catalog   Catalog
 	Sequences Sequences
 	Backends  Backends
+	Routines  Routines
 	Advisory  AdvisoryLocks
 
 	Notifications Notifications
@@ -94,6 +95,11 @@ const (
 	PartKeyDef                           // pg_get_partkeydef
 	StatisticsDef                        // pg_get_statisticsobjdef
 	SerialSequence                       // pg_get_serial_sequence of column number Column
+
+	FunctionArguments // pg_get_function_arguments
+	FunctionIdentity  // pg_get_function_identity_arguments
+	FunctionResult    // pg_get_function_result
+	FunctionBody      // pg_get_function_sqlbody
 )
 
 // Catalog is what functions ask of the system catalog, as the current transaction sees it.

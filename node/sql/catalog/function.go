@@ -47,6 +47,18 @@ type Argument struct {
 	Default string // a stored expression; empty: none
 }
 
+// Element returns the type of the arguments that a VARIADIC parameter collects.
+func (a Argument) Element() types.OID {
+	switch a.Type {
+	case types.OIDAnyArray:
+		return types.OIDAnyElement
+	case types.OIDAnyCompatibleArray:
+		return types.OIDAnyCompatible
+	}
+	t, _ := types.Lookup(a.Type)
+	return t.Elem
+}
+
 // Function is a function or procedure.
 type Function struct {
 	Header

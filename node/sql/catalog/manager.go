@@ -61,6 +61,7 @@ type Manager struct {
 	epoch      uint64        // raised when cached versions are replaced; guards loads
 	cache      map[ID]*cached
 	names      map[Name]Entry
+	overloads  overloadCache
 	used       map[held]int // versions that transactions under way use
 	dirty      bool         // a version in the record's Held is not used any more
 	lastHeld   []held

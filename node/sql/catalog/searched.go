@@ -13,6 +13,8 @@ type Searched struct {
 	found  []foundSchema
 	absent []string
 	types  []usedType
+	// functions are the names of functions that were looked up.
+	functions []foundFunctions
 	// changes is Collection.changesSeen of before the absent ones were looked for.
 	changes uint64
 }
@@ -52,6 +54,9 @@ func (c *Collection) SameSchemas(ctx context.Context, p Path, s *Searched) (bool
 		if usable, err := p.usable(ctx, f.id); err != nil || usable != f.usable {
 			return false, err
 		}
+	}
+	if !c.sameFunctions(ctx, p, s) {
+		return false, nil
 	}
 	if len(s.absent) == 0 {
 		return true, nil

@@ -128,6 +128,9 @@ func ColumnsOf(d Descriptor) (out []*Column) {
 
 // Word is KindWord, except that it tells materialized views from tables.
 func Word(d Descriptor) string {
+	if f, ok := d.(*Function); ok {
+		return f.Word()
+	}
 	if t, ok := d.(*Table); ok && t.Materialized != nil {
 		return "materialized view"
 	}

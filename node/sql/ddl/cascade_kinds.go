@@ -15,6 +15,9 @@ func (x *Executor) describe(ctx context.Context, d catalog.Descriptor, o catalog
 	if d.Kind() == catalog.KindSchema {
 		return "schema " + d.Head().Name, nil
 	}
+	if f, ok := d.(*catalog.Function); ok {
+		return x.describeRoutine(ctx, f)
+	}
 	t, _ := d.(*catalog.Table)
 	if t != nil && o.Part == catalog.PartIndex {
 		name, err := x.shownName(ctx, d, t.IndexByID(o.Sub).Name)

@@ -27,6 +27,8 @@ type Executor struct {
 	NoticeDetail func(message, detail string)
 	// RowExprs is needed only for indexes that are not plain, and for generated columns.
 	RowExprs RowExprs
+	// Routines checks the definitions of functions and triggers.
+	Routines Routines
 	// ChangeSettings is the function of that name, plus the session's checks of names and values.
 	ChangeSettings func([]string, *ast.VariableSetStmt) ([]string, error)
 }
@@ -158,7 +160,14 @@ func statement(n *ast.Node) (runner, string, bool) {
 	case *ast.Node_ViewStmt:
 		return func(x *Executor, ctx context.Context) error { return x.createView(ctx, s.ViewStmt) }, "CREATE VIEW", true
 	case *ast.Node_CreateFunctionStmt:
-		return unsupported("CREATE FUNCTION is not supported yet"), "", true
+		tag := "CREATE FUNCTION"
+		if s.CreateFunctionStmt.IsProcedure {
+			tag = "CREATE PROCEDURE"
+		}
+		return func(x *Executor, ctx context.Context) error { return x.createFunction(ctx, s.CreateFunctionStmt) }, tag, true
+	case *ast.Node_AlterFunctionStmt:
+		return func(x *Executor, ctx context.Context) error { return x.alterFunction(ctx, s.AlterFunctionStmt) },
+			"ALTER " + objectWord(s.AlterFunctionStmt.Objtype), true
 	case *ast.Node_CreateTrigStmt:
 		return unsupported("CREATE TRIGGER is not supported yet"), "", true
 	case *ast.Node_DefineStmt, *ast.Node_CreateRangeStmt:

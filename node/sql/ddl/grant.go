@@ -133,6 +133,9 @@ func (x *Executor) grantTargets(ctx context.Context, s *ast.GrantStmt) ([]catalo
 	if s.Targtype == ast.GrantTargetType_ACL_TARGET_DEFAULTS {
 		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "ALTER DEFAULT PRIVILEGES is not supported yet")
 	}
+	if isRoutine(s.Objtype) {
+		return x.grantedRoutines(ctx, s)
+	}
 	if s.Targtype == ast.GrantTargetType_ACL_TARGET_ALL_IN_SCHEMA {
 		for _, o := range s.Objects {
 			sch, err := x.schemaByName(ctx, o.GetString_().GetSval())

@@ -86,6 +86,13 @@ func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog
 		return t, nil
 	case ast.ObjectType_OBJECT_TYPE, ast.ObjectType_OBJECT_DOMAIN, ast.ObjectType_OBJECT_DOMCONSTRAINT:
 		return x.commentedType(ctx, s, c)
+	case ast.ObjectType_OBJECT_FUNCTION, ast.ObjectType_OBJECT_PROCEDURE, ast.ObjectType_OBJECT_ROUTINE:
+		f, err := x.routine(ctx, s.Objtype, s.Object.GetObjectWithArgs())
+		if err != nil {
+			return nil, err
+		}
+		c.ClassOID, c.Object = catalog.ClassOIDProc, uint32(f.ID)
+		return f, nil
 	case ast.ObjectType_OBJECT_SCHEMA:
 		sch, err := x.schemaByName(ctx, s.Object.GetString_().GetSval())
 		if err != nil {

@@ -43,6 +43,8 @@ func (x *Executor) rename(ctx context.Context, s *ast.RenameStmt) error {
 		return x.renameColumn(ctx, s, to)
 	case ast.ObjectType_OBJECT_TABCONSTRAINT:
 		return x.renameConstraint(ctx, s, to)
+	case ast.ObjectType_OBJECT_FUNCTION, ast.ObjectType_OBJECT_PROCEDURE, ast.ObjectType_OBJECT_ROUTINE:
+		return x.moveRoutine(ctx, s.RenameType, s.Object, "", to)
 	case ast.ObjectType_OBJECT_SCHEMA:
 		return x.renameSchema(ctx, s.Subname, to)
 	case ast.ObjectType_OBJECT_DATABASE:
@@ -345,6 +347,9 @@ func (x *Executor) renameRole(ctx context.Context, from, to string) error {
 }
 
 func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) error {
+	if isRoutine(s.ObjectType) {
+		return x.moveRoutine(ctx, s.ObjectType, s.Object, s.Newschema, "")
+	}
 	if s.Relation == nil {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "ALTER %s ... SET SCHEMA is not supported yet", objectWord(s.ObjectType))
 	}
@@ -450,6 +455,10 @@ func (x *Executor) alterOwner(ctx context.Context, s *ast.AlterOwnerStmt) error 
 	}
 	var d catalog.Descriptor
 	switch s.ObjectType {
+	case ast.ObjectType_OBJECT_FUNCTION, ast.ObjectType_OBJECT_PROCEDURE, ast.ObjectType_OBJECT_ROUTINE:
+		if d, err = x.routine(ctx, s.ObjectType, s.Object.GetObjectWithArgs()); err != nil {
+			return err
+		}
 	case ast.ObjectType_OBJECT_DATABASE:
 		db, err := x.Session.Catalog().ResolveDatabase(ctx, s.Object.GetString_().GetSval())
 		if err != nil {

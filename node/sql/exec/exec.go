@@ -333,8 +333,8 @@ func (r *Rows) Tag() string {
 		return fmt.Sprintf("UPDATE %d", r.Affected())
 	case plan.Delete:
 		return fmt.Sprintf("DELETE %d", r.Affected())
-	case plan.Explain:
-		return "EXPLAIN"
+	case plan.Explain, plan.Call:
+		return r.plan.Kind.String()
 	}
 	return fmt.Sprintf("SELECT %d", r.count)
 }

@@ -49,6 +49,9 @@ type Statement struct {
 // Text is the statement's own text, without the semicolon.
 func (s *Statement) Text() string { return s.source[s.start:s.end] }
 
+// Start returns how many characters of the query string come before Text.
+func (s *Statement) Start() int { return utf8.RuneCountInString(s.source[:s.start]) }
+
 // Fingerprint implements frontend.Statement: logs name a statement by it, since its text may hold
 // personal data.
 func (s *Statement) Fingerprint() string {

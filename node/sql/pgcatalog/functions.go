@@ -2,6 +2,7 @@ package pgcatalog
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,6 +81,9 @@ func (f *Functions) Visible(reg, object types.OID) (visible, exists bool) {
 		_, name, visible := typeNames{f.snap(), f.Query.Path}.TypeName(object.Element())
 		return visible, name != ""
 	}
+	if fn := f.userFunction(reg, object); fn != nil {
+		return slices.Contains(f.snap().overloads("", fn.Name, f.Query.Path), fn), true
+	}
 	if c, ok := regCatalogs[reg]; ok {
 		r, _ := static(c.table, object)
 		return r != nil, r != nil
@@ -121,6 +125,9 @@ func (f *Functions) ObjectName(reg, object types.OID) (string, bool) {
 			return elem[t.pos["typname"]].Str() + "[]", true
 		}
 		return r[t.pos["typname"]].Str(), true
+	}
+	if fn := f.userFunction(reg, object); fn != nil {
+		return f.snap().functionName(reg, fn, f.Query.Path), true
 	}
 	c, ok := regCatalogs[reg]
 	if !ok {
@@ -189,6 +196,11 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 	}
 	if reg == types.OIDRegType {
 		return f.regtype(name)
+	}
+	if reg == types.OIDRegProc || reg == types.OIDRegProcedure {
+		if oid, err := f.functionOID(reg, name); oid != 0 || err != nil {
+			return oid, err
+		}
 	}
 	parts, err := SplitName(name)
 	if err != nil {
@@ -453,6 +465,9 @@ func (f *Functions) Definition(kind builtins.Definition, object types.OID, colum
 	}
 	id := catalog.ID(object)
 	switch kind {
+	case builtins.FunctionDef, builtins.FunctionArguments, builtins.FunctionIdentity, builtins.FunctionResult, builtins.FunctionBody:
+		text, ok := s.functionText(kind, id, f.Query.Path)
+		return text, ok, nil
 	case builtins.IndexDef:
 		t, ix := s.index(id)
 		if ix == nil {

@@ -50,7 +50,7 @@ func (f *Functions) HasPrivilege(role, class, object types.OID, column int, priv
 	}
 	if _, ok := s.definer(object).(*catalog.Type); ok && class == types.OIDRegType {
 		object = object.Element()
-	} else if class != types.OIDRegClass && class != types.OIDRegNamespace && class != types.OIDOID {
+	} else if class != types.OIDRegClass && class != types.OIDRegNamespace && class != types.OIDOID && f.userFunction(class, object) == nil {
 		exists, _ := f.Visible(class, object)
 		return exists && (superuser || want != 0), exists, nil // PostgreSQL's own types and functions: usable by PUBLIC
 	}

@@ -29,6 +29,8 @@ func init() {
 
 		"pg_stat_all_tables": statTables(true), "pg_stat_user_tables": statTables(false),
 		"pg_statio_all_tables": statTables(true), "pg_statio_user_tables": statTables(false),
+		"pg_proc": pgProc,
+
 		"pg_stat_database": pgStatDatabase, "pg_db_role_setting": pgDBRoleSetting,
 	}
 }

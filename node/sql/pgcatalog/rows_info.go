@@ -17,6 +17,8 @@ func init() {
 		"constraint_table_usage": infoConstraintTableUsage, "check_constraints": infoCheckConstraints, "sequences": infoSequences,
 		"domains": infoDomains, "domain_constraints": infoDomainConstraints,
 		"views": infoViews, "enabled_roles": infoEnabledRoles, "applicable_roles": infoApplicableRoles,
+		"routines": infoRoutines,
+
 		"table_privileges": infoTablePrivileges, "role_table_grants": infoRoleTableGrants, "referential_constraints": infoReferential,
 	}
 }

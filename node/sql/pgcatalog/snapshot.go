@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sort"
 	"strconv"
+	"strings"
 	"sync"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -26,6 +27,10 @@ type snapshot struct {
 	// definers are the types, tables and views, and typeNames their names.
 	definers  []catalog.Descriptor
 	typeNames map[relationName]bool
+
+	functions       []*catalog.Function
+	functionsByName map[string][]*catalog.Function
+
 	// Made on first use: what functions ask once for each row.
 	indexesOnce, namesOnce sync.Once
 	indexesByID            map[catalog.ID]tableIndex
@@ -67,6 +72,7 @@ func load(ctx context.Context, c *catalog.Collection, db catalog.ID) (*snapshot,
 
 func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
 	s := &snapshot{db: db, byID: map[catalog.ID]catalog.Descriptor{}}
+	s.functionsByName = map[string][]*catalog.Function{}
 	for _, d := range slices.AppendSeq(slices.Collect(l.Descriptors(0)), l.Descriptors(db)) {
 		s.byID[d.Head().ID] = d
 		s.comments = append(s.comments, l.Comments(d.Head().ID)...)
@@ -76,6 +82,8 @@ func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
 			s.databases = append(s.databases, d)
 		case *catalog.Role:
 			s.roles = append(s.roles, d)
+		case *catalog.Function:
+			s.functions, s.functionsByName[d.Name] = append(s.functions, d), append(s.functionsByName[d.Name], d)
 		case *catalog.Schema:
 			s.schemas = append(s.schemas, d)
 		case *catalog.Table:
@@ -168,6 +176,10 @@ func (s *snapshot) pinnedText(id catalog.ID, last string, path catalog.Path) (st
 	d := s.byID[id]
 	if d == nil {
 		return "", false
+	}
+	if f, ok := d.(*catalog.Function); ok {
+		name, _, _ := strings.Cut(s.functionName(types.OIDRegProcedure, f, path), catalog.QuoteIdent(f.Name)+"(")
+		return name + catalog.QuoteIdent(f.Name), true
 	}
 	h := d.Head()
 	if class := d.Kind().ClassOID(); class == catalog.ClassOIDType || class == catalog.ClassOIDProc {

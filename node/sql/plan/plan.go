@@ -30,11 +30,12 @@ const (
 	Update
 	Delete
 	Explain
+	Call
 )
 
 // String returns the statement's SQL name.
 func (k Kind) String() string {
-	return [...]string{"SELECT", "INSERT", "UPDATE", "DELETE", "EXPLAIN"}[k]
+	return [...]string{"SELECT", "INSERT", "UPDATE", "DELETE", "EXPLAIN", "CALL"}[k]
 }
 
 // Context is what planning needs.
@@ -80,6 +81,8 @@ type Plan struct {
 	// Volatile: the statement reads tables and calls volatile functions. Running it again would show, in a
 	// sequence for instance.
 	Volatile bool
+	// Calls: other statements may run within this one, those of functions or triggers.
+	Calls    bool
 	Physical *physical.Plan
 	Explain  *ExplainOptions
 }
@@ -120,6 +123,8 @@ func Prepare(ctx context.Context, pc Context, st *parser.Statement, paramTypes [
 		p.Kind = Update
 	case *ast.Node_DeleteStmt:
 		p.Kind = Delete
+	case *ast.Node_CallStmt:
+		p.Kind = Call
 	default:
 		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "this statement is not supported")
 	}
@@ -138,7 +143,7 @@ func Prepare(ctx context.Context, pc Context, st *parser.Statement, paramTypes [
 	}
 	p.Tables, p.Written, p.Access = b.Result.Tables, b.Result.Written, b.Result.Access
 	p.Frozen, p.Locks = b.Result.Frozen, b.Result.Locks
-	p.Volatile = opt.Volatile(q)
+	p.Volatile, p.Calls = opt.Volatile(q), b.Result.Calls
 	if p.Physical, err = opt.Build(q, opt.Options{Stats: pc.Stats, Stopped: ctx.Err}); err != nil {
 		return nil, err
 	}

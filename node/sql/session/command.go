@@ -112,7 +112,7 @@ func (s *Session) command(st *parser.Statement) *command {
 		return &command{catalog: true, alone: "ALTER SYSTEM", run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 			return "ALTER SYSTEM", s.alterSystem(ctx, n.AlterSystemStmt.Setstmt)
 		}}
-	case *ast.Node_SelectStmt, *ast.Node_InsertStmt, *ast.Node_UpdateStmt, *ast.Node_DeleteStmt, *ast.Node_ExplainStmt:
+	case *ast.Node_SelectStmt, *ast.Node_InsertStmt, *ast.Node_UpdateStmt, *ast.Node_DeleteStmt, *ast.Node_ExplainStmt, *ast.Node_CallStmt:
 		return nil
 	}
 	return s.ddlCommand(st)

@@ -131,5 +131,5 @@ func (s *Session) noticeDetail(message, detail string) {
 func (s *Session) executor(ctx context.Context, st *parser.Statement) *ddl.Executor {
 	return &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s, ctx: ctx}, Source: st.Text(), Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
 		ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s},
-		DefineView: definer{s, st}.defineView}
+		DefineView: definer{s, st}.defineView, Routines: routineChecks{s, st}}
 }

@@ -34,7 +34,7 @@ type nesting struct {
 	memory  *exec.Memory
 	started time.Time    // statement_timestamp()
 	running []*plan.Plan // that have begun and not ended, the outermost first
-	// variables are those of a command that plans a query of its own, such as CALL.
+	// variables are those of a command that plans a query of its own, such as DECLARE.
 	variables variables
 	// stepped says that a statement with a snapshot of its own has run within the client's.
 	stepped bool
@@ -139,6 +139,8 @@ type nestedRun struct {
 	limit    int64 // of the rows that are asked for; 0: all
 	// row gets the rows, and may run other statements. It must copy the slice to keep it. nil drops the rows.
 	row func([]types.Datum) error
+	// planned, if set, gets the plan that the rows will come from.
+	planned func(*plan.Plan) error
 
 	sent int64
 }
@@ -244,8 +246,10 @@ func errNotVolatile(command string) error {
 }
 
 // commandName names a command in errors, by its first words.
-func commandName(st *parser.Statement) string {
-	words := strings.Fields(strings.ToUpper(st.Text()))
+func commandName(st *parser.Statement) string { return firstWords(st.Text()) }
+
+func firstWords(text string) string {
+	words := strings.Fields(strings.ToUpper(text))
 	switch {
 	case len(words) == 0:
 		return "this statement"
@@ -257,7 +261,7 @@ func commandName(st *parser.Statement) string {
 
 func (s *Session) runNestedPlan(ctx context.Context, p *prepared, r *nestedRun) (string, error) {
 	p.variables = r.vars
-	if r.readOnly && p.plan.Writes() {
+	if r.readOnly && (p.plan.Writes() || p.plan.Kind == plan.Call) {
 		if p.plan.Kind == plan.Select && p.plan.Locks {
 			return "", errNotVolatile("SELECT FOR UPDATE")
 		}
@@ -268,6 +272,11 @@ func (s *Session) runNestedPlan(ctx context.Context, p *prepared, r *nestedRun) 
 		return "", err
 	}
 	defer ex.close()
+	if r.planned != nil {
+		if err := r.planned(ex.plan); err != nil {
+			return "", err
+		}
+	}
 	defer s.catalogView().Running(nil)()
 	defer s.nest.runs(ex.plan)()
 	for r.limit == 0 || r.sent < r.limit {
@@ -289,7 +298,7 @@ func (s *Session) runNestedPlan(ctx context.Context, p *prepared, r *nestedRun) 
 
 func (s *Session) runNestedCommand(ctx context.Context, p *prepared, r *nestedRun) (string, error) {
 	switch n := p.st.Node; {
-	case n.GetCallStmt() != nil, n.GetDeclareCursorStmt() != nil, n.GetSelectStmt() != nil,
+	case n.GetDeclareCursorStmt() != nil, n.GetSelectStmt() != nil,
 		n.GetCreateTableAsStmt().GetObjtype() == ast.ObjectType_OBJECT_TABLE:
 		s.nest.variables = r.vars
 	}

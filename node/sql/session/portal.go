@@ -366,7 +366,7 @@ func (pt *portal) step(ctx context.Context, out frontend.RowWriter, maxRows int6
 			return false, tag, err
 		}
 		// Only a statement that is all of its block, and sends no rows, can surely be run again.
-		pt.blind = !pt.locks && maxRows == 0 && s.tx.commitAfter && s.tx.statements == 1 && pt.p.plan.Columns == nil
+		pt.blind = !pt.locks && maxRows == 0 && s.tx.commitAfter && s.tx.statements == 1 && pt.p.plan.Columns == nil && !pt.p.plan.Calls
 		if pt.blind {
 			s.tx.kv.LimitCommitWait(blindLockWait)
 		}
@@ -455,7 +455,9 @@ func (s *Session) restart(ctx context.Context, pt *portal, out frontend.RowWrite
 // that nothing may be uncertain to what it has still to read (SAFETY S14).
 func (e *runningPlan) leaving() error {
 	s := e.s
-	if s.tx == nil || s.tx.kv.Settled() || !e.rows.Reading() || s.vars.integer("atoll.max_retries") == 0 || !s.locks.CanUndo() ||
+	// A STABLE function reads at the statement's snapshot. A VOLATILE one retries its own statements.
+	reading := e.rows.Reading() || e.plan.Calls && !s.nest.stepped
+	if s.tx == nil || s.tx.kv.Settled() || !reading || s.vars.integer("atoll.max_retries") == 0 || !s.locks.CanUndo() ||
 		s.tx.isolation != kv.ReadCommitted && (s.tx.statements > 1 || len(s.tx.savepoints) > 0) {
 		return nil
 	}

@@ -220,7 +220,7 @@ func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, com
 	if err != nil {
 		return nil, err
 	}
-	ec := s.execContext(ctx, args, commitsNext)
+	ec := s.execContext(ctx, args, commitsNext && !p.plan.Calls)
 	if checks := p.keyChecks; checks != nil {
 		ec.NewChecks = func() exec.Checks { return actionChecks{checks} }
 	}
@@ -245,7 +245,7 @@ func (s *Session) execContext(ctx context.Context, args []types.Datum, commitsNe
 		Virtual: virtualRows(names.Query), NewRowID: s.eng.newRowID, NewChecks: s.newChecks, CommitsNext: commitsNext,
 		ReadCommitted: s.tx.isolation == kv.ReadCommitted, Snapshot: s.tx.kv.ReadTimestamp(),
 		Eval: &builtins.EvalContext{Ctx: ctx, Env: env, Statement: started, Session: functions{s}, Backends: functions{s},
-			Advisory: functions{s}, Notifications: functions{s}, Catalog: names, Sequences: s.sequenceValues()},
+			Advisory: functions{s}, Notifications: functions{s}, Routines: functions{s}, Catalog: names, Sequences: s.sequenceValues()},
 	}
 }
 

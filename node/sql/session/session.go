@@ -78,6 +78,10 @@ type Session struct {
 
 	keyPlans *sizedlru.Cache[string, *prepared] // see keyPlan
 
+	bodies *sizedlru.Cache[bodyKey, any] // see compiled
+	// definer is the owner of the SECURITY DEFINER routine that runs; nil: there is none.
+	definer *catalog.Role
+
 	nest  nesting
 	pl    plState
 	steps steps

@@ -58,7 +58,7 @@ var ownSettings = []setting{
 		desc: "Longest time for which a schema change or LOCK TABLE keeps new statements waiting before it has its lock."},
 	{name: "bytea_output", def: "hex", desc: "Output format for bytea."},
 	{name: "backslash_quote", def: "safe_encoding", fixed: true, desc: "Whether \\' is allowed in string literals."},
-	{name: "check_function_bodies", kind: kindBool, def: "on", desc: "Accepted for pg_dump; there are no function bodies."},
+	{name: "check_function_bodies", kind: kindBool, def: "on", desc: "Check routine bodies during CREATE FUNCTION and CREATE PROCEDURE."},
 	{name: "client_connection_check_interval", def: "500",
 		desc: "Time between checks that the client is still there while a statement runs; 0 is none."},
 	{name: "client_encoding", def: "UTF8", report: true, desc: "The client's encoding: UTF8."},

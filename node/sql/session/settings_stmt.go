@@ -108,6 +108,9 @@ func (s *Session) variableSet(ctx context.Context, whole *parser.Statement, st *
 
 // reset gives a parameter the value that the session began with.
 func (s *Session) reset(name string, local bool) error {
+	if err := s.mayChangeRole(name); err != nil {
+		return err
+	}
 	if isIdentity(name) {
 		s.vars.assign(strings.ToLower(name), nil, local)
 		name = "role" // a session user's role does not outlast it
@@ -137,6 +140,9 @@ func isIdentity(name string) bool {
 // setRole runs SET ROLE and SET SESSION AUTHORIZATION; none goes back to the session's user.
 // The values live in the settings, so that ROLLBACK and SET LOCAL undo them as any other.
 func (s *Session) setRole(ctx context.Context, name, role string, local bool) error {
+	if err := s.mayChangeRole(name); err != nil {
+		return err
+	}
 	stored := "none" // not the default, which is the role that the client connected with
 	switch {
 	case strings.EqualFold(name, "session_authorization"):
@@ -341,6 +347,9 @@ func (s *Session) applySettings() {
 	s.sessionID = id
 	if role := s.vars.raw("role"); role != "none" {
 		id, name, superuser = currentRole(role)
+	}
+	if s.definer != nil {
+		id, name = s.definer.ID, s.definer.Name
 	}
 	s.user, s.roleID = name, id
 	s.vars.defaults["is_superuser"] = map[bool]string{true: "on", false: "off"}[superuser]

@@ -108,6 +108,9 @@ func (b *Binder) indirection(x *exprCtx, n *ast.A_Indirection) (expr.Expr, error
 			col, isCol := e.(*expr.Col)
 			if isCol {
 				row, ok = b.records[col.ID]
+			} else if call, _ := e.(*expr.Call); call != nil {
+				row = fieldsAsRow(call.Routine)
+				ok, isCol = row != nil, true
 			}
 			if !ok {
 				return nil, b.errorf(location(n.Arg), pgerrcode.WrongObjectType, "column notation .%s applied to type %s, which is not a composite type", v.String_.Sval, typeName(e.Type()))

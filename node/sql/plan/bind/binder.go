@@ -90,7 +90,9 @@ type Binder struct {
 	// bound counts the expressions of the text so far, expanded the nodes that BETWEEN and IN made of them.
 	bound, expanded int
 	numbers         types.Expansion // of the literals
-	Result          Result
+	// unwritten: the statement has a call that Definition would not write as it was meant.
+	unwritten bool
+	Result    Result
 }
 
 // Result is what the statement depends on.
@@ -104,6 +106,8 @@ type Result struct {
 	Frozen bool
 	// Locks: SELECT FOR UPDATE or the like.
 	Locks bool
+	// Calls: the statement calls a user's routine, which may run statements of its own.
+	Calls bool
 	// Access is what the user must be allowed to do, once per object.
 	Access []Access
 }
@@ -171,6 +175,8 @@ func (b *Binder) Bind(n *ast.Node) (*logical.Query, error) {
 		root, err = b.insert(s.InsertStmt, nil)
 	case *ast.Node_UpdateStmt:
 		root, err = b.update(s.UpdateStmt, nil)
+	case *ast.Node_CallStmt:
+		root, err = b.callStmt(s.CallStmt.Funccall)
 	case *ast.Node_DeleteStmt:
 		root, err = b.delete(s.DeleteStmt, nil)
 	default:

@@ -65,7 +65,7 @@ func define(ctx context.Context, opts Options, text string, table *catalog.Table
 		return "", false
 	}
 	e, ok, err := b.coerce(e, to.OID, to.Mod, assignment, -1)
-	if err != nil || !ok {
+	if err != nil || !ok || b.unwritten {
 		return "", false
 	}
 	if c, ok := expr.Strip(e).(*expr.Const); ok && c.Val.IsNull() && table == nil {

@@ -298,10 +298,11 @@ func (b *Binder) rangeFunction(v *ast.RangeFunction, outer *scope, left []*nsIte
 		if len(l) == 0 {
 			continue
 		}
-		if len(l) > 1 && l[1].GetNode() != nil && len(l[1].GetList().GetItems()) > 0 {
-			return nil, nil, b.unsupported(location(l[0]), "a column definition list")
+		defs := v.Coldeflist
+		if len(l) > 1 && len(l[1].GetList().GetItems()) > 0 {
+			defs = l[1].GetList().GetItems()
 		}
-		if fc := l[0].GetFuncCall(); fc != nil && len(fc.Args) > 1 && isUnnest(fc) {
+		if fc := l[0].GetFuncCall(); fc != nil && len(fc.Args) > 1 && isUnnest(fc) && len(defs) == 0 {
 			// unnest(a, b) is ROWS FROM (unnest(a), unnest(b)).
 			for _, a := range fc.Args {
 				one := &ast.FuncCall{Funcname: fc.Funcname, Args: []*ast.Node{a}, Location: fc.Location}
@@ -315,6 +316,9 @@ func (b *Binder) rangeFunction(v *ast.RangeFunction, outer *scope, left []*nsIte
 			continue
 		}
 		fn, name, err := b.tableFunction(sc, l[0])
+		if err == nil {
+			err = b.routineColumns(fn, defs, location(l[0]))
+		}
 		if err != nil {
 			return nil, nil, err
 		}
@@ -328,8 +332,8 @@ func (b *Binder) rangeFunction(v *ast.RangeFunction, outer *scope, left []*nsIte
 			return nil, nil, err
 		}
 	}
-	if len(v.Coldeflist) > 0 {
-		return nil, nil, b.unsupported(-1, "a column definition list")
+	if len(v.Coldeflist) > 0 && len(n.Funcs) > 1 {
+		return nil, nil, b.errorf(-1, pgerrcode.SyntaxError, "ROWS FROM() with multiple functions cannot have a column definition list")
 	}
 	if v.Ordinality {
 		n.Ordinality = &logical.Column{ID: b.newID(), Name: "ordinality", Typ: types.OIDInt8, Mod: -1}

@@ -143,13 +143,18 @@ func undetermined(in, declared []types.OID) bool {
 func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 	parts := names(n.Funcname)
 	name := parts[len(parts)-1]
-	if len(parts) > 1 && parts[len(parts)-2] != "pg_catalog" && parts[len(parts)-2] != "information_schema" && parts[len(parts)-2] != "atoll" {
-		return nil, b.noFunction(n, strings.Join(parts, "."), nil, nil)
+	of, err := b.callee(n)
+	if err != nil {
+		return nil, err
+	}
+	named, values, err := b.argumentNames(n)
+	if err != nil {
+		return nil, err
 	}
 	inner := *x
 	args := make([]expr.Expr, 0, len(n.Args))
 	locs := make([]int32, 0, len(n.Args))
-	isAgg := isAggregateName(name) && n.Over == nil
+	isAgg := isAggregateName(name) && n.Over == nil && of.builtIn && len(of.Functions) == 0
 	if isAgg {
 		if err := b.aggAllowed(x, n); err != nil {
 			return nil, err
@@ -162,10 +167,7 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 			return nil, b.errorf(n.Location, pgerrcode.WindowingError, "window functions are not allowed in %s", x.clause)
 		}
 	}
-	for _, a := range n.Args {
-		if na := a.GetNamedArgExpr(); na != nil {
-			return nil, b.unsupported(na.Location, "named argument notation")
-		}
+	for _, a := range values {
 		e, err := b.expr(&inner, a)
 		if err != nil {
 			return nil, err
@@ -175,7 +177,7 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 	if n.AggWithinGroup {
 		return nil, b.unsupported(n.Location, "WITHIN GROUP")
 	}
-	c, cast, err := b.resolveFunction(n, name, args)
+	c, cast, args, err := b.chooseFunction(n, of, named, args)
 	if err != nil {
 		return nil, err
 	}
@@ -214,6 +216,9 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 	cargs, result, err := b.coerceArgs(c, args, n.Location)
 	if err != nil {
 		return nil, err
+	}
+	if c.routine != nil {
+		return b.routineCall(x, n, c, cargs)
 	}
 	if c.retset {
 		return b.setReturning(x, n, name, c, cargs, result)
@@ -395,10 +400,8 @@ func (b *Binder) aggAllowed(x *exprCtx, n *ast.FuncCall) error {
 
 // aggregate registers an aggregate of the query level and returns a reference to it.
 func (b *Binder) aggregate(x *exprCtx, n *ast.FuncCall, name string, c *candidate, args []expr.Expr) (expr.Expr, error) {
-	if !isAggregateName(name) {
-		if err := b.aggAllowed(x, n); err != nil {
-			return nil, err
-		}
+	if err := b.aggAllowed(x, n); err != nil { // funcCall asks only if the name can mean nothing else
+		return nil, err
 	}
 	call, err := b.aggCall(x, n, name, c, args)
 	if err != nil {

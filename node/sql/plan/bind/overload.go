@@ -29,6 +29,7 @@ type candidate struct {
 	outNames []string
 	outName  string // of a single OUT parameter
 	outTypes []types.OID
+	overload
 }
 
 // category returns a type's category and whether it is the preferred one in it.

@@ -230,6 +230,9 @@ func (b *Binder) finishSelect(q *selectBody) (*query, error) {
 			}
 			b.records[c.ID] = r
 		}
+		if call, ok := t.e.(*expr.Call); ok {
+			b.noteRecord(c.ID, call.Routine)
+		}
 		proj.Columns, proj.Exprs = append(proj.Columns, c), append(proj.Exprs, t.e)
 	}
 	for _, t := range q.targets {

@@ -152,7 +152,8 @@ type Call struct {
 	Op       bool   // printed as an operator
 	Syntax   bool   // written in a form of its own, such as EXTRACT(... FROM ...); see Definition
 	Cast     CastKind
-	OID      types.OID // pg_proc
+	OID      types.OID             // pg_proc
+	Routine  *builtins.RoutineCall // set for a user's function
 	Fn       Fn
 	Strict   bool
 	Vol      Volatility

@@ -4,6 +4,7 @@ package logical
 
 import (
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -87,6 +88,8 @@ type SetFunc struct {
 	Name string
 	Fn   SetFn
 	Args []expr.Expr
+	// Routine is set for a user's function.
+	Routine *builtins.RoutineCall
 	// Named: the column has a name of its own, which an alias does not replace.
 	Named bool
 	// Scalar, if set, is a plain function used as a table of one row.

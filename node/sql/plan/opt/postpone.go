@@ -130,6 +130,9 @@ func (p *postponed) below() (*logical.Project, bool) {
 type sequenceCalls struct{ advances, reads bool }
 
 func (s *sequenceCalls) note(c *expr.Call) {
+	if c.Routine != nil && c.Vol == expr.Volatile { // it may do both, and sees the rows that were written before it
+		s.advances, s.reads = true, true
+	}
 	switch c.Name {
 	case "nextval", "setval":
 		s.advances = true
