@@ -39,7 +39,7 @@ type Outcome struct {
 	Tag      string
 	Err      *pgconn.PgError
 	Warnings []string // and notifications
-	Status   byte // of the transaction: I, T or E
+	Status   byte     // of the transaction: I, T or E
 }
 
 // Server is a connection to one of the two.
@@ -164,8 +164,8 @@ func (s *Server) pipeline(ctx context.Context, statements []string) (out Outcome
 	}
 }
 
-// firstUserOID is PostgreSQL's FirstNormalObjectId.
-const firstUserOID = 16384
+// firstUserOID is where the OIDs begin that the servers choose differently: those of extensions, then of users.
+const firstUserOID = 15000
 
 func read(rr *pgconn.ResultReader) Outcome {
 	var out Outcome

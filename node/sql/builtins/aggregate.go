@@ -269,7 +269,7 @@ func differ(oid types.OID) bool {
 	case types.KindNumeric, types.KindFloat, types.KindInterval, types.KindArray:
 		return true
 	}
-	return false
+	return oid == types.OIDCIText
 }
 
 type extremeAcc struct {

@@ -31,6 +31,10 @@ func (c *Cast) Eval() Eval {
 	case 'i':
 		return IOCast(c.Source, c.Target)
 	}
+	if c.Source == types.OIDCIText || c.Target == types.OIDCIText {
+		// The order changes. The planner looks through casts without a function, and would use an index in the wrong order.
+		return func(_ *EvalContext, a []types.Datum) (types.Datum, error) { return a[0], nil }
+	}
 	if c.Target == types.OIDInt4 && unsigned32(c.Source) { // the inverse of Wraps
 		return func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 			return types.NewInt(int64(int32(a[0].Int()))), nil

@@ -307,7 +307,7 @@ func nameFuncs(r *registry) {
 			mod = int32(a[1].Int())
 		}
 		oid := oidOf(a[0])
-		if _, ok := types.Lookup(oid); !ok && oid != 0 || oid.IsUser() {
+		if _, ok := types.Lookup(oid); !ok && oid != 0 || oid.IsUser() || types.OfExtension(oid) {
 			if n := ctx.env().Names; n != nil {
 				if s, ok := n.ObjectName(types.OIDRegType, oid); ok {
 					return str(s)

@@ -49,6 +49,8 @@ type Proc struct {
 	Rows       float64
 	Support    string   // pg_proc.prosupport, "-" for none
 	DefaultsAt []string // expressions of the last Defaults arguments
+	// Extension is the extension that it belongs to; nil for a function of pg_catalog.
+	Extension *Extension
 
 	impl *impl
 }
@@ -142,6 +144,10 @@ type tables struct {
 	castByKey  map[castKey]*Cast
 	aggs       []*Aggregate
 	aggByOID   map[types.OID]*Aggregate
+
+	members        map[*Extension]*Members
+	extensionProcs map[string][]*Proc
+	extensionOps   map[string][]*Operator
 }
 
 var (
@@ -202,6 +208,7 @@ func parseTables() *tables {
 		t.aggs = append(t.aggs, a)
 		t.aggByOID[a.Proc.OID] = a
 	})
+	t.addExtensions(impls)
 	return t
 }
 
@@ -333,6 +340,7 @@ func newRegistry() *registry {
 		enumFuncs,
 		compareFuncs, intFuncs, floatFuncs, numericFuncs, stringFuncs, patternFuncs, byteaFuncs, castFuncs,
 		datetimeFuncs, arrayFuncs, jsonFuncs, inetFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
+		textSearchFuncs, jsonPathFuncs,
 	} {
 		add(r)
 	}

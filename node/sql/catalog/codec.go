@@ -42,6 +42,8 @@ func Decode(b []byte) (Descriptor, error) {
 		d = &View{}
 	case KindType:
 		d = &Type{}
+	case KindExtension:
+		d = &Extension{}
 	case KindRole:
 		d = &Role{}
 	case KindFunction:
@@ -86,6 +88,8 @@ func descriptorFields(d Descriptor, c *wire.Codec) {
 		d.fields(c)
 	case *Function:
 		d.fields(c)
+	case *Extension:
+		d.fields(c)
 	case *Sequence:
 		d.fields(c)
 	case *View:
@@ -114,6 +118,7 @@ func (h *Header) headerFields(c *wire.Codec) {
 	wire.Int(c, 12, &h.Defined)
 	wire.Sint(c, 13, &h.DefinedAt.WallNanos)
 	wire.Sint(c, 14, &h.DefinedAt.Logical)
+	wire.Packed(c, 53, &h.Extensions)
 }
 
 func (l *SchemaLock) fields(c *wire.Codec) {

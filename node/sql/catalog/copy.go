@@ -3,7 +3,7 @@ package catalog
 import "slices"
 
 func (h Header) copy() Header {
-	h.ACL = slices.Clone(h.ACL)
+	h.ACL, h.Extensions = slices.Clone(h.ACL), slices.Clone(h.Extensions)
 	if h.Lock != nil {
 		l := *h.Lock
 		h.Lock = &l

@@ -70,6 +70,9 @@ func needs(d Descriptor) map[Object]bool {
 // depend keeps what a descriptor refers to from being dropped before the transaction commits, except
 // for what it referred to before. It also brings the reverse edges up to date.
 func (c *Collection) depend(ctx context.Context, d Descriptor, before map[Object]bool) error {
+	if err := c.linkExtensions(ctx, d); err != nil {
+		return err
+	}
 	now := needs(d)
 	parts := map[ID][]Object{}
 	for o := range now {

@@ -152,6 +152,8 @@ type Header struct {
 	ACL      []ACLItem // empty: the owner's defaults
 	// Lock is set while State is DescOffline: who holds the object.
 	Lock *SchemaLock
+	// Extensions are those whose types and operator classes the object uses: see linkExtensions.
+	Extensions []ID
 }
 
 // SchemaLock says which transaction holds an object for itself, or who builds an index. The

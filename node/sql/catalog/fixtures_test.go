@@ -30,6 +30,8 @@ func TestFixtures(t *testing.T) {
 	} {
 		wiretest.Check(f, name, func(d *Descriptor) []byte { return Encode(*d) }, Decode, wiretest.SamplesOf(fresh, onlyStored)...)
 	}
+	wiretest.Check(f, "Extension", func(d *Descriptor) []byte { return Encode(*d) }, Decode,
+		wiretest.SamplesOf(func() Descriptor { return new(Extension) }, onlyStored)...)
 	wiretest.Check(f, "Entry", (*Entry).encode, decodeEntry, wiretest.Samples[Entry](nil)...)
 	wiretest.Check(f, "Statistics", (*Statistics).encode, wiretest.Deref(decodeStatistics),
 		wiretest.Samples(func(s *Statistics) { s.At.Logical = 0 })...)

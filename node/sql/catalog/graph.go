@@ -56,6 +56,8 @@ func (k Kind) ClassOID() uint32 {
 		return ClassOIDDatabase
 	case KindSchema:
 		return ClassOIDSchema
+	case KindExtension:
+		return ClassOIDExtension
 	case KindRole:
 		return ClassOIDRole
 	case KindType:
@@ -114,6 +116,7 @@ func (g *edges) addExpr(from Object, text string) {
 
 // addType notes the type of a column, an argument or a result.
 func (g *edges) addType(from Object, t types.OID) {
+	g.addExtension(from, TypeExtension(t))
 	g.add(from, Whole(typeDescriptor(t)), DependNormal)
 }
 
@@ -141,6 +144,7 @@ func Dependencies(d Descriptor) []Dependency {
 	if d, ok := d.(dependent); ok {
 		d.dependOn(&g)
 	}
+	g = g.withExtensions(d.Head())
 	seen := make(map[Dependency]bool, len(g))
 	return slices.DeleteFunc(g, func(e Dependency) bool {
 		again := seen[e]
@@ -205,6 +209,9 @@ func (ix *Index) dependOn(g *edges, t *Table) {
 	g.addColumns(from, t.ID, ix.Stored, DependAuto)
 	g.addColumns(from, t.ID, ix.Reads, DependAuto)
 	g.addExpr(from, ix.Predicate)
+	for _, c := range ix.Columns {
+		g.addExtension(from, ClassExtensionName(ix.Method, c.OpClass))
+	}
 	if ix.Constraint {
 		return // the constraint depends on the key's columns
 	}

@@ -25,9 +25,13 @@ const pinPrefix = types.PinPrefix
 // identPattern matches an identifier as QuoteIdent and the deparser write it.
 const identPattern = `(?:"(?:[^"]|"")*"|[\pL_][\pL\pN_$]*)`
 
-// storedName matches a regclass constant (group 1) or a pinned name (groups 2 and 3). It also matches other strings
-// and identifiers, so that nothing within them counts.
+// OperatorPattern matches the name of an operator.
+const OperatorPattern = `[-+*/<>=~!@#%^&|?]+`
+
+// storedName matches a regclass constant (group 1), a pinned name (groups 2 and 3) or a pinned operator (groups 4 and
+// 5). It also matches other strings and identifiers, so that nothing within them counts.
 var storedName = regexp.MustCompile(`'(\d+)'::regclass|` + pinPrefix + `(\d+)\.(` + identPattern + `)|` +
+	`OPERATOR\(` + pinPrefix + `(\d+)\.(` + OperatorPattern + `)\)|` +
 	`[eE]'(?:[^'\\]|\\.|'')*'|'(?:[^']|'')*'|` + identPattern)
 
 // RelationText refers to a relation in a stored expression.
@@ -76,6 +80,10 @@ func NameObjects(text string, relation func(ID) (string, bool), pinned func(ID, 
 			out, ok = relation(parseID(m[1]))
 		case m[2] != "":
 			out, ok = pinned(parseID(m[2]), m[3])
+		case m[4] != "":
+			if out, ok = pinned(parseID(m[4]), m[5]); out != m[5] {
+				out = "OPERATOR(" + out + ")"
+			}
 		}
 		if !ok {
 			return token

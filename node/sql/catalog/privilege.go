@@ -286,6 +286,8 @@ func kindWord(k Kind) string {
 		return "view"
 	case KindRole:
 		return "role"
+	case KindExtension:
+		return "extension"
 	case KindType:
 		return "type"
 	case KindIndex:

@@ -15,6 +15,8 @@ type Searched struct {
 	types  []usedType
 	// functions are the names of functions that were looked up.
 	functions []foundFunctions
+	// extensions are those that were asked for, and exist.
+	extensions []*Extension
 	// changes is Collection.changesSeen of before the absent ones were looked for.
 	changes uint64
 }
@@ -57,6 +59,9 @@ func (c *Collection) SameSchemas(ctx context.Context, p Path, s *Searched) (bool
 	}
 	if !c.sameFunctions(ctx, p, s) {
 		return false, nil
+	}
+	if same, err := c.sameExtensions(ctx, s); !same {
+		return false, err
 	}
 	if len(s.absent) == 0 {
 		return true, nil

@@ -94,6 +94,8 @@ func nameOf(d Descriptor) Name {
 		n.Class = ClassRole
 	case KindType:
 		n.Class = ClassType
+	case KindExtension:
+		n.Class, n.Schema = ClassExtension, 0
 	case KindSchema:
 		n.Class = ClassSchema
 	default:

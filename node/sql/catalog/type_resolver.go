@@ -40,6 +40,11 @@ func (c *Collection) Types(ctx context.Context, path *Path) *Types {
 
 // FindType implements types.Catalog.
 func (t *Types) FindType(schema, name string) (types.OID, error) {
+	if member, ok := types.LookupExtensionName(name); ok {
+		if e, err := t.c.ExtensionIn(t.ctx, *t.path, schema, TypeExtension(member.OID)); e != nil || err != nil {
+			return member.OID, err
+		}
+	}
 	if id := PinnedID(schema); id != 0 {
 		return t.use(types.DefinedBy(uint32(id)))
 	}

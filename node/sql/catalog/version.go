@@ -23,12 +23,18 @@ func NeedsVersion(d Descriptor) string {
 			return "ALTER ROLE ... IN DATABASE"
 		}
 		return ""
+	case *Extension:
+		return "an extension"
 	case *Table:
 		return d.needsVersion()
 	default:
 		return "a " + kindWord(d.Kind())
 	}
 }
+
+// newTypes are those with fixed OIDs whose values older binaries can't read.
+var newTypes = []types.OID{types.OIDCIText, types.OIDCITextArray, types.OIDJSONPath, types.OIDJSONPathArray,
+	types.OIDTSQuery, types.OIDTSQueryArray, types.OIDTSVector, types.OIDTSVectorArray}
 
 func (t *Table) needsVersion() string {
 	switch {
@@ -53,6 +59,8 @@ func (t *Table) needsVersion() string {
 		return "a generated column"
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return c.Type.OID >= types.OID(FirstUserID) || c.Type.Domain != 0 }):
 		return "a column of a user-defined type"
+	case slices.ContainsFunc(t.Columns, func(c Column) bool { return slices.Contains(newTypes, c.Type.OID) }):
+		return "a column of type citext, jsonpath, tsquery or tsvector"
 	}
 	return ""
 }

@@ -12,8 +12,8 @@ import (
 
 // describe names an object as PostgreSQL's messages about dependencies do. d is its descriptor.
 func (x *Executor) describe(ctx context.Context, d catalog.Descriptor, o catalog.Object) (string, error) {
-	if d.Kind() == catalog.KindSchema {
-		return "schema " + d.Head().Name, nil
+	if k := d.Kind(); k == catalog.KindSchema || k == catalog.KindExtension {
+		return catalog.KindWord(k) + " " + d.Head().Name, nil
 	}
 	if f, ok := d.(*catalog.Function); ok {
 		return x.describeRoutine(ctx, f)

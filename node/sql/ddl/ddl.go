@@ -84,6 +84,9 @@ type runner func(*Executor, context.Context) error
 
 // statement returns how to run a statement and its tag; a nil runner does nothing.
 func statement(n *ast.Node) (runner, string, bool) {
+	if run, tag := extensionStatement(n); run != nil {
+		return run, tag, true
+	}
 	if run, tag, ok := typeStatement(n); ok {
 		return run, tag, true
 	}
@@ -172,8 +175,6 @@ func statement(n *ast.Node) (runner, string, bool) {
 		return unsupported("CREATE TRIGGER is not supported yet"), "", true
 	case *ast.Node_DefineStmt, *ast.Node_CreateRangeStmt:
 		return unsupported("user-defined base types, range types, operators and aggregates are not supported yet"), "", true
-	case *ast.Node_CreateExtensionStmt:
-		return func(x *Executor, ctx context.Context) error { return x.createExtension(s.CreateExtensionStmt) }, "CREATE EXTENSION", true
 	}
 	return nil, "", false
 }
@@ -182,13 +183,6 @@ func unsupported(msg string) runner {
 	return func(*Executor, context.Context) error {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "%s", msg)
 	}
-}
-
-func (x *Executor) createExtension(s *ast.CreateExtensionStmt) error {
-	if s.Extname == "plpgsql" && s.IfNotExists {
-		return nil // every PostgreSQL database has it; nothing of it is offered here
-	}
-	return pgerror.New(pgerrcode.FeatureNotSupported, "extension %q is not available", s.Extname)
 }
 
 func objectWord(t ast.ObjectType) string {

@@ -26,6 +26,8 @@ func (x *Executor) drop(ctx context.Context, s *ast.DropStmt) error {
 		return x.dropTypes(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_FUNCTION, ast.ObjectType_OBJECT_PROCEDURE, ast.ObjectType_OBJECT_ROUTINE:
 		return x.dropRoutines(ctx, s, cascade)
+	case ast.ObjectType_OBJECT_EXTENSION:
+		return x.dropExtensions(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_SCHEMA:
 		return x.dropSchemas(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW, ast.ObjectType_OBJECT_MATVIEW:

@@ -187,9 +187,14 @@ func keyCollation(names []string, typ types.OID) (string, error) {
 }
 
 // keyClass sets a key's operator class.
-func (x *Executor) keyClass(_ context.Context, ix *catalog.Index, k *catalog.IndexColumn, e *ast.IndexElem, typ types.OID) (err error) {
+func (x *Executor) keyClass(ctx context.Context, ix *catalog.Index, k *catalog.IndexColumn, e *ast.IndexElem, typ types.OID) (err error) {
 	if names := list(e.Opclass); len(names) > 0 {
 		k.OpClass = names[len(names)-1]
+		if err := x.classVisible(ctx, ix.MethodName(), names); err != nil {
+			return err
+		}
+	} else if err := x.defaultClassExists(ctx, ix.MethodName(), typ); err != nil {
+		return err
 	}
 	if err := fitClass(ix, k, typ); err != nil || len(e.Opclassopts) == 0 {
 		return err

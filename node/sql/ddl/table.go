@@ -437,9 +437,12 @@ func indexable(oid types.OID) error {
 		return pgerror.New(pgerrcode.FeatureNotSupported, "an index on a value of a composite type is not supported yet")
 	}
 	switch t.Name {
-	case "json", "xml", "point", "line", "lseg", "box", "path", "polygon", "circle", "xid", "cid", "aclitem", "txid_snapshot", "pg_snapshot":
+	case "json", "xml", "point", "line", "lseg", "box", "path", "polygon", "circle", "xid", "cid", "aclitem", "txid_snapshot", "pg_snapshot", "jsonpath":
 		return pgerror.New(pgerrcode.UndefinedObject, "data type %s has no default operator class for access method \"btree\"", types.FormatType(oid, -1)).
 			WithHint("You must specify an operator class for the index or define a default operator class for the data type.")
+	case "tsvector", "tsquery", "_tsvector", "_tsquery": // their keys are not in PostgreSQL's order
+		return pgerror.New(pgerrcode.FeatureNotSupported, "a btree index over type %s is not supported", types.FormatType(oid, -1)).
+			WithHint("Use a GIN index for text search.")
 	}
 	return nil
 }

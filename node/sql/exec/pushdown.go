@@ -96,7 +96,7 @@ func lossyKey(t types.OID) bool {
 	case types.KindInt, types.KindBool, types.KindTimestamp, types.KindDate, types.KindTime, types.KindBytes, types.KindUUID:
 		return false
 	case types.KindString:
-		return t == types.OIDBPChar
+		return t == types.OIDBPChar || t == types.OIDCIText
 	}
 	return true
 }

@@ -31,11 +31,15 @@ type Operator struct {
 }
 
 // inverted is the table of the classes.
-var inverted = []*Class{
+var inverted = append([]*Class{
 	{Name: "array_ops", Method: catalog.MethodGIN, Default: true, Takes: isArray, tokens: arrayTokens, Operators: arrayOperators},
 	{Name: "jsonb_ops", Method: catalog.MethodGIN, Default: true, Takes: is(types.OIDJSONB), tokens: jsonTokens, Operators: jsonOperators},
 	{Name: "jsonb_path_ops", Method: catalog.MethodGIN, Takes: is(types.OIDJSONB), tokens: jsonPathTokens, Operators: jsonPathOperators},
-}
+	{Name: "tsvector_ops", Method: catalog.MethodGIN, Default: true, Takes: is(types.OIDTSVector), tokens: lexemeTokens, Operators: lexemeOperators},
+	{Name: "tsvector_ops", Method: catalog.MethodGiST, Default: true, Takes: is(types.OIDTSVector), tokens: lexemeTokens, Operators: lexemeOperators},
+	{Name: "gin_trgm_ops", Method: catalog.MethodGIN, Takes: isText, tokens: trigramTokens, Operators: trigramOperators},
+	{Name: "gist_trgm_ops", Method: catalog.MethodGiST, Takes: isText, tokens: trigramTokens, Operators: trigramOperators},
+}, scalarClasses()...)
 
 func is(l ...types.OID) func(types.OID) bool {
 	return func(t types.OID) bool { return slices.Contains(l, t) }

@@ -102,8 +102,7 @@ func Check(method, name string, t types.OID) error {
 	exists, takes := true, true
 	switch {
 	case name == "" && Default(method, t) == "":
-		return pgerror.New(pgerrcode.UndefinedObject, "data type %s has no default operator class for access method %q", types.FormatType(t, -1), method).
-			WithHint("You must specify an operator class for the index or define a default operator class for the data type.")
+		return NoDefault(method, t)
 	case name == "":
 	case method == catalog.MethodGIN || method == catalog.MethodGiST:
 		c := Find(method, name)
@@ -116,12 +115,23 @@ func Check(method, name string, t types.OID) error {
 	switch {
 	case !exists:
 		return Unknown(method, name)
+	case takes && method != catalog.MethodGIN && method != catalog.MethodGiST && name != "" && (family(t) == "tsvector" || family(t) == "tsquery"):
+		return Unknown(method, name) // their keys are not in PostgreSQL's order
+	case !takes && family(t) == "citext" && familyOf(method, name) == "text":
+		return pgerror.New(pgerrcode.FeatureNotSupported, "operator class %q is not supported for data type citext", name).
+			WithHint("Use the default class, or index the column cast to text.")
 	case !takes:
 		return pgerror.New(pgerrcode.DatatypeMismatch, "operator class %q does not accept data type %s", name, types.FormatType(t, -1))
 	case strings.HasPrefix(name, "bpchar") && family(t) == "text":
 		return pgerror.New(pgerrcode.FeatureNotSupported, "operator class %q is not supported for data type %s", name, types.FormatType(t, -1))
 	}
 	return nil
+}
+
+// NoDefault is the error for a type without a default class.
+func NoDefault(method string, t types.OID) error {
+	return pgerror.New(pgerrcode.UndefinedObject, "data type %s has no default operator class for access method %q", types.FormatType(t, -1), method).
+		WithHint("You must specify an operator class for the index or define a default operator class for the data type.")
 }
 
 // Unknown is the error for a class that does not exist.

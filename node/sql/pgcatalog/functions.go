@@ -72,6 +72,9 @@ var regCatalogs = map[types.OID]struct{ table, name string }{
 // Visible implements builtins.Catalog. All of PostgreSQL's own objects are visible: pg_catalog
 // is always searched.
 func (f *Functions) Visible(reg, object types.OID) (visible, exists bool) {
+	if m, ok := f.member(object); ok {
+		return f.snap().searched(m.of.Schema, f.Query.Path), true
+	}
 	if reg == types.OIDRegClass {
 		s := f.snap()
 		schema, name, ok := s.relation(catalog.ID(object))
@@ -99,6 +102,9 @@ func (f *Functions) Visible(reg, object types.OID) (visible, exists bool) {
 
 // ObjectName implements types.NameResolver.
 func (f *Functions) ObjectName(reg, object types.OID) (string, bool) {
+	if name, ok := f.memberName(reg, object); ok {
+		return name, true
+	}
 	switch reg {
 	case types.OIDRegClass:
 		return f.snap().relationText(catalog.ID(object), f.Query.Path)
@@ -216,6 +222,9 @@ func (f *Functions) ObjectOID(reg types.OID, name string) (types.OID, error) {
 	schema := ""
 	if len(parts) > 1 {
 		schema = parts[len(parts)-2]
+	}
+	if oid, err := f.memberOID(reg, schema, last); oid != 0 || err != nil {
+		return oid, err
 	}
 	switch reg {
 	case types.OIDRegClass:

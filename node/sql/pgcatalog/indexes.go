@@ -31,7 +31,7 @@ type className struct {
 	name   string
 }
 
-// classOIDs has the OIDs of PostgreSQL's operator classes.
+// classOIDs has the OIDs of the operator classes of PostgreSQL and of extensions.
 var classOIDs = sync.OnceValue(func() map[className]int64 {
 	m := map[className]int64{}
 	t := all()[catalog.CatalogSchema]["pg_opclass"]
@@ -41,6 +41,11 @@ var classOIDs = sync.OnceValue(func() map[className]int64 {
 	}
 	for _, r := range rows {
 		m[className{int(r[t.pos["opcmethod"]].Int()), r[t.pos["opcname"]].Str()}] = r[t.pos["oid"]].Int()
+	}
+	for _, x := range builtins.Extensions() {
+		for _, c := range x.Members().Classes {
+			m[className{accessMethod(&catalog.Index{Method: c.Method}), c.Name}] = int64(c.OID)
+		}
 	}
 	return m
 })
@@ -112,7 +117,7 @@ func (s *snapshot) keyText(t *catalog.Table, k *catalog.IndexColumn, pretty bool
 }
 
 // keyOptions returns the collation and the operator class of a key, where they are not the defaults.
-func (s *snapshot) keyOptions(t *catalog.Table, ix *catalog.Index, k *catalog.IndexColumn, _ catalog.Path) string {
+func (s *snapshot) keyOptions(t *catalog.Table, ix *catalog.Index, k *catalog.IndexColumn, path catalog.Path) string {
 	text, typ := "", t.KeyType(k).OID
 	if k.Collation != "" && k.Collation != ownCollation(t, k) {
 		text = " COLLATE " + catalog.QuoteIdent(k.Collation)
@@ -120,7 +125,7 @@ func (s *snapshot) keyOptions(t *catalog.Table, ix *catalog.Index, k *catalog.In
 	// Earlier versions stored any name.
 	named := k.OpClass != "" && opclass.Check(ix.MethodName(), k.OpClass, typ) == nil
 	if named && (k.OpClass != opclass.Default(ix.MethodName(), typ) || k.ClassOptions != "") {
-		text += " " + k.OpClass
+		text += " " + s.memberText(catalog.ClassExtensionName(ix.Method, k.OpClass), k.OpClass, path)
 	}
 	if k.ClassOptions != "" {
 		text += " (" + optionList(strings.Split(k.ClassOptions, ",")) + ")"

@@ -32,6 +32,7 @@ func init() {
 		"pg_proc": pgProc,
 
 		"pg_stat_database": pgStatDatabase, "pg_db_role_setting": pgDBRoleSetting,
+		"pg_available_extensions": pgAvailableExtensions, "pg_available_extension_versions": pgAvailableExtensions,
 	}
 }
 
@@ -443,6 +444,9 @@ const atollExtension = catalog.AtollSchemaID
 const classOIDExtension = 3079
 
 func pgExtension(s *scan) error {
+	if err := s.plpgsqlRow(); err != nil {
+		return err
+	}
 	return s.row("oid", atollExtension, "extname", "atoll", "extowner", catalog.SuperuserID, "extnamespace", catalog.AtollSchemaID,
 		"extrelocatable", false, "extversion", "1.0")
 }
@@ -464,6 +468,9 @@ func pgDepend(s *scan) error {
 				return err
 			}
 		}
+	}
+	if err := s.memberDependencies(snap); err != nil {
+		return err
 	}
 	return s.graphRows(snap)
 }

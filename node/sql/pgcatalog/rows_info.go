@@ -153,6 +153,11 @@ func (s *scan) infoColumn(snap *snapshot, schema, table string, num int, c *cata
 		"is_nullable", !c.NotNull, "data_type", full, "udt_catalog", db, "udt_schema", catalog.CatalogSchema, "udt_name", name,
 		"dtd_identifier", num, "is_self_referencing", false, "is_identity", c.Identity != catalog.NoIdentity, "is_generated", "NEVER",
 		"identity_cycle", false, "is_updatable", updatable}
+	if e := snap.extension(catalog.TypeExtension(c.Type.OID)); e != nil {
+		if row = append(row, "udt_schema", snap.schemaName(e.Schema)); !t.IsArray() {
+			row = append(row, "data_type", "USER-DEFINED")
+		}
+	}
 	if c.Default != "" {
 		row = append(row, "column_default", snap.expr(c.Default, s.q.Path))
 	}

@@ -30,6 +30,7 @@ type snapshot struct {
 
 	functions       []*catalog.Function
 	functionsByName map[string][]*catalog.Function
+	extensions      []*catalog.Extension
 
 	// Made on first use: what functions ask once for each row.
 	indexesOnce, namesOnce sync.Once
@@ -80,6 +81,8 @@ func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
 		switch d := d.(type) {
 		case *catalog.Database:
 			s.databases = append(s.databases, d)
+		case *catalog.Extension:
+			s.extensions = append(s.extensions, d)
 		case *catalog.Role:
 			s.roles = append(s.roles, d)
 		case *catalog.Function:

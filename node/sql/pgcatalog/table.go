@@ -51,6 +51,9 @@ func (t *table) Rows(ctx context.Context, q *catalog.VirtualQuery, emit func([]t
 			}
 		}
 	}
+	if err := s.extensionRows(); err != nil {
+		return err
+	}
 	if t.rows == nil {
 		return nil
 	}

@@ -59,6 +59,8 @@ func AppendKey(dst []byte, oid types.OID, d types.Datum, dir encoding.Direction,
 		s := d.Str()
 		if oid == types.OIDBPChar {
 			s = strings.TrimRight(s, " ")
+		} else if oid == types.OIDCIText {
+			s = types.FoldCIText(s)
 		}
 		return encoding.AppendString(dst, s, dir), nil
 	case types.KindBytes:
@@ -177,7 +179,7 @@ func NeedsValue(oid types.OID, typmod int32, d types.Datum) bool {
 		return n.Exponent != 0 && lastDigitZero(n) || n.Exponent > 0
 	case types.KindString:
 		if oid != types.OIDBPChar {
-			return false
+			return oid == types.OIDCIText && types.FoldCIText(d.Str()) != d.Str()
 		}
 		s := d.Str()
 		if limit, ok := types.CharLimit(typmod); ok {

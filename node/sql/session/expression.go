@@ -73,7 +73,7 @@ func (x *expressions) BindDefault(ctx context.Context, e *ast.Node, column *cata
 	}
 	if got := p.columns[0].Type; got != column.Type.OID {
 		before = "SELECT CAST(("
-		_, err := x.plan(ctx, fmt.Sprintf("%s%s) AS %s)", before, text, types.FormatType(column.Type.OID, column.Type.Mod)), nil)
+		_, err := x.plan(ctx, fmt.Sprintf("%s%s) AS %s)", before, text, typeText(column.Type.OID, column.Type.Mod)), nil)
 		literal := e.GetAConst().GetSval() != nil
 		if err != nil && literal && column.Type.OID.IsUser() {
 			return "", err
@@ -250,7 +250,7 @@ func (x *expressions) BindUsing(ctx context.Context, e *ast.Node, table *catalog
 			return nil, err
 		}
 	}
-	p, err := x.rowPlan(ctx, fmt.Sprintf("CAST((%s) AS %s)", text, types.FormatType(to.Declared())), table)
+	p, err := x.rowPlan(ctx, fmt.Sprintf("CAST((%s) AS %s)", text, typeText(to.Declared())), table)
 	if err != nil {
 		return nil, err
 	}

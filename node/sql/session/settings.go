@@ -90,6 +90,9 @@ var ownSettings = []setting{
 	{name: "lock_timeout", def: "0", desc: "Longest wait for a lock; 0 is none."},
 	{name: "max_connections", def: "1000", internal: true, desc: "Connections a node takes."},
 	{name: "password_encryption", def: "scram-sha-256", fixed: true, desc: "How passwords are stored."},
+	{name: "pg_trgm.similarity_threshold", kind: kindReal, def: "0.3", max: 1, desc: "Similarity from which the operator % holds."},
+	{name: "pg_trgm.strict_word_similarity_threshold", kind: kindReal, def: "0.5", max: 1, desc: "Similarity from which <<% and %>> hold."},
+	{name: "pg_trgm.word_similarity_threshold", kind: kindReal, def: "0.6", max: 1, desc: "Similarity from which <% and %> hold."},
 	{name: "quote_all_identifiers", def: "off", fixed: true, desc: "Identifiers are quoted only where they need it."},
 	{name: "role", def: "none", desc: "Current role."},
 	{name: "search_path", def: `"$user", public`, desc: "Schemas that unqualified names are looked up in."},
@@ -280,6 +283,9 @@ func normalize(name, value string) (string, error) {
 		return "", pgerror.New(pgerrcode.CantChangeRuntimeParam, "parameter %q cannot be changed", d.name)
 	}
 	v, err := d.parse(value)
+	if d.name == "default_text_search_config" {
+		v, err = searchConfigName(value)
+	}
 	if err != nil {
 		return "", err
 	}

@@ -50,6 +50,9 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		if oid == OIDInet {
 			return appendInetBinary(dst, d)
 		}
+		if oid == OIDJSONPath {
+			dst = append(dst, jsonPathVersion)
+		}
 		if oid == OIDChar && d.bits == 0 {
 			return append(dst, 0), nil
 		}
@@ -170,7 +173,7 @@ func ParseBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 			}
 			return ParseText(oid, typmod, string(b), env)
 		}
-	case OIDText, OIDVarChar, OIDBPChar, OIDUnknown, OIDName, OIDCString, OIDRefCursor, OIDJSON, OIDXML:
+	case OIDText, OIDVarChar, OIDBPChar, OIDUnknown, OIDName, OIDCString, OIDRefCursor, OIDJSON, OIDXML, OIDCIText:
 		return ParseText(oid, typmod, string(b), env)
 	case OIDJSONB:
 		if len(b) > 0 && b[0] == 1 {
@@ -188,6 +191,12 @@ func ParseBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 			return Null, err
 		}
 		return NewNumeric(v), nil
+	case OIDJSONPath:
+		if len(b) > 0 && b[0] == jsonPathVersion {
+			return parseJSONPath(string(b[1:]), env)
+		}
+	case OIDTSVector, OIDTSQuery:
+		return parseSearchBinary(oid, b)
 	case OIDBytea:
 		return NewBytes(append([]byte(nil), b...)), nil
 	case OIDUUID:

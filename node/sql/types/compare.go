@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
+	"github.com/atolldb/atoll/node/sql/pgsearch"
 	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
@@ -83,6 +84,12 @@ func Comparator(oid OID) func(a, b Datum) int {
 	switch oid {
 	case OIDBPChar:
 		return CompareBPChar
+	case OIDTSVector:
+		return searchOrder(pgsearch.DecodeVector)
+	case OIDTSQuery:
+		return searchOrder(pgsearch.DecodeQuery)
+	case OIDCIText:
+		return CompareCIText
 	case OIDBPCharArray:
 		return func(a, b Datum) int {
 			if a.kind != KindArray || b.kind != KindArray {

@@ -4,7 +4,7 @@ import "unsafe"
 
 // KindOf returns how values of a type are held; KindNull for pseudo-types without values and
 // types that are not supported. Types that PostgreSQL has and Atoll does not yet (xml, inet,
-// money, bit, ranges, geometry, text search) have no kind: a column can't be of such a type.
+// money, bit, ranges, geometry) have no kind: a column can't be of such a type.
 func KindOf(oid OID) Kind {
 	switch oid {
 	case OIDBool:
@@ -13,7 +13,7 @@ func KindOf(oid OID) Kind {
 		return KindInt
 	case OIDFloat4, OIDFloat8:
 		return KindFloat
-	case OIDText, OIDVarChar, OIDBPChar, OIDName, OIDChar, OIDJSON, OIDUnknown, OIDCString, OIDRefCursor, OIDPgNodeTree, OIDVoid, OIDACLItem:
+	case OIDText, OIDVarChar, OIDBPChar, OIDName, OIDChar, OIDJSON, OIDUnknown, OIDCString, OIDRefCursor, OIDPgNodeTree, OIDVoid, OIDACLItem, OIDCIText, OIDJSONPath:
 		return KindString
 	case OIDTimestamp, OIDTimestampTZ:
 		return KindTimestamp
@@ -21,7 +21,7 @@ func KindOf(oid OID) Kind {
 		return KindDate
 	case OIDTime, OIDTimeTZ:
 		return KindTime
-	case OIDBytea:
+	case OIDBytea, OIDTSVector, OIDTSQuery:
 		return KindBytes
 	case OIDUUID:
 		return KindUUID

@@ -27,6 +27,9 @@ func ReadBytes[T string | []byte](oid OID, isBinary bool, src T) int64 {
 	if elem == OIDJSON || elem == OIDJSONB {
 		size += jsonNodeBytes * (count(src, ',') + count(src, '[') + count(src, '{') + 1)
 	}
+	if IsTextSearch(elem) {
+		size += 32 * int64(len(src)) // a lexeme may have two bytes of text
+	}
 	return size
 }
 

@@ -49,6 +49,9 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 	case KindString, KindJSON:
 		return append(dst, d.Str()...)
 	case KindBytes:
+		if IsTextSearch(oid) {
+			return appendSearchText(dst, oid, d.Bytes())
+		}
 		if oid.IsEnum() {
 			return appendEnum(dst, oid, d, env)
 		}
@@ -94,7 +97,7 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 	case OIDFloat8:
 		v, err := ParseFloat(s, 64)
 		return NewFloat(v), err
-	case OIDText, OIDVarChar, OIDBPChar, OIDUnknown, OIDName, OIDChar, OIDCString, OIDRefCursor, OIDPgNodeTree, OIDXML:
+	case OIDText, OIDVarChar, OIDBPChar, OIDUnknown, OIDName, OIDChar, OIDCString, OIDRefCursor, OIDPgNodeTree, OIDXML, OIDCIText:
 		if err := ValidateText(s); err != nil {
 			return Null, err
 		}
@@ -112,6 +115,10 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 		return NewJSON(v), err
 	case OIDNumeric:
 		return parseNumericDatum(s, typmod)
+	case OIDJSONPath:
+		return parseJSONPath(s, env)
+	case OIDTSVector, OIDTSQuery:
+		return parseSearchText(oid, s)
 	case OIDBytea:
 		v, err := ParseBytea(s)
 		return NewBytes(v), err

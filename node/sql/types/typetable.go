@@ -107,7 +107,7 @@ func MustLookup(oid OID) *Type {
 // LookupName returns the built-in type called by its pg_type name (int4, _int4) as the
 // parser hands type names over, or by a SQL name (integer, "timestamp with time zone").
 func LookupName(name string) (*Type, bool) {
-	if t, ok := typesByName[name]; ok {
+	if t, ok := typesByName[name]; ok && !OfExtension(t.OID) {
 		return t, true
 	}
 	if alias, ok := sqlNames[name]; ok {

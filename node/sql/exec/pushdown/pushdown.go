@@ -175,7 +175,7 @@ func plain(t types.OID) bool {
 	switch types.KindOf(t) {
 	case types.KindBool, types.KindInt, types.KindFloat, types.KindTimestamp, types.KindDate, types.KindTime,
 		types.KindString, types.KindBytes, types.KindUUID, types.KindNumeric:
-		return true
+		return t != types.OIDCIText && !types.IsTextSearch(t) // programs know no other order than that of the kind
 	}
 	return false
 }

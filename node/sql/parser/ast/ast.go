@@ -17,6 +17,7 @@ type (
 	A_Indices                       = pg.A_Indices
 	A_Indirection                   = pg.A_Indirection
 	Alias                           = pg.Alias
+	AlterExtensionStmt              = pg.AlterExtensionStmt
 	AlterDatabaseSetStmt            = pg.AlterDatabaseSetStmt
 	AlterDatabaseStmt               = pg.AlterDatabaseStmt
 	AlterDomainStmt                 = pg.AlterDomainStmt
@@ -311,6 +312,7 @@ const (
 	ObjectType_OBJECT_DOMAIN                     = pg.ObjectType_OBJECT_DOMAIN
 	ObjectType_OBJECT_DOMCONSTRAINT              = pg.ObjectType_OBJECT_DOMCONSTRAINT
 	ObjectType_OBJECT_EVENT_TRIGGER              = pg.ObjectType_OBJECT_EVENT_TRIGGER
+	ObjectType_OBJECT_EXTENSION                  = pg.ObjectType_OBJECT_EXTENSION
 	ObjectType_OBJECT_FOREIGN_TABLE              = pg.ObjectType_OBJECT_FOREIGN_TABLE
 	ObjectType_OBJECT_INDEX                      = pg.ObjectType_OBJECT_INDEX
 	ObjectType_OBJECT_MATVIEW                    = pg.ObjectType_OBJECT_MATVIEW

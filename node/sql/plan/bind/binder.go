@@ -61,6 +61,8 @@ type Options struct {
 	Stored bool
 	// written keeps expressions as they were written: nothing is computed, and nothing can be. See Definition.
 	written bool
+	// reread says that the text is what Definition has printed, with no schemas in its names.
+	reread bool
 }
 
 // Binder binds one statement.
@@ -89,7 +91,8 @@ type Binder struct {
 	domains int // whose checks are being bound
 	// bound counts the expressions of the text so far, expanded the nodes that BETWEEN and IN made of them.
 	bound, expanded int
-	numbers         types.Expansion // of the literals
+	numbers         types.Expansion         // of the literals
+	operatorSchemas map[textLocation]string // see qualifyOperator
 	// unwritten: the statement has a call that Definition would not write as it was meant.
 	unwritten bool
 	Result    Result

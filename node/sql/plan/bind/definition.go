@@ -22,7 +22,7 @@ func Definition(ctx context.Context, opts Options, text string, table *catalog.T
 	}
 	// Each use reads the text again: it must say the same. Some casts are added the first time, as in PostgreSQL.
 	shown := &Uses{}
-	opts.Uses = shown
+	opts.Uses, opts.reread = shown, true
 	again, ok := define(ctx, opts, out, table, to)
 	if opts.Uses = nil; ok && again != out {
 		var stays string

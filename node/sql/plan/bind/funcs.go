@@ -16,12 +16,11 @@ func typeOfNode(n *ast.Node) string { return fmt.Sprintf("%T", n.GetNode()) }
 
 // resolveOperator finds the operator for operand types (lt 0: prefix); nil if there is none
 // or no best one. PostgreSQL's oper() and left_oper().
-func resolveOperator(name string, lt, rt types.OID) *candidate {
+func resolveOperator(all []candidate, lt, rt types.OID) *candidate {
 	in := []types.OID{rt}
 	if lt != 0 {
 		in = []types.OID{lt, rt}
 	}
-	all := operatorCandidates(name, len(in))
 	// One side unknown: assume the type of the other.
 	guess := append([]types.OID(nil), in...)
 	if lt != 0 {
@@ -87,6 +86,7 @@ const oidPgTypeof types.OID = 1619
 // coerceArgs casts arguments to a candidate's parameter types, and resolves polymorphic
 // ones. It returns the result's type as well.
 func (b *Binder) coerceArgs(c *candidate, args []expr.Expr, loc int32) ([]expr.Expr, types.OID, error) {
+	b.usesMember(c, loc)
 	in := make([]types.OID, len(args))
 	for i, a := range args {
 		in[i] = a.Type()
@@ -313,10 +313,17 @@ func (b *Binder) resolveFunction(n *ast.FuncCall, name string, args []expr.Expr)
 	if n.AggStar && len(args) == 0 {
 		all = aggregateStar(name)
 	}
+	all, err := b.withMemberFunctions(n, all, in)
+	if err != nil {
+		return nil, nil, err
+	}
 	for i := range all {
 		if sameTypes(all[i].args, in) && !all[i].variadic {
 			return &all[i], nil, nil
 		}
+	}
+	if e, err := b.memberCast(n, args); e != nil || err != nil {
+		return nil, e, err
 	}
 	if len(args) == 1 && !n.AggStar {
 		if ty, ok := types.LookupName(name); ok && !ty.IsPseudo() {

@@ -41,6 +41,9 @@ func (b *Binder) inList(x *exprCtx, neg bool, n *ast.A_Expr) (expr.Expr, error) 
 		}
 		return e, nil
 	}
+	if l, err = b.comparable(l, n.Location); err != nil {
+		return nil, err
+	}
 	list, locs, err := b.exprList(x, items)
 	if err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
@@ -18,7 +19,8 @@ func (b *Binder) aExpr(x *exprCtx, n *ast.A_Expr) (expr.Expr, error) {
 	if len(parts) > 0 {
 		op = parts[len(parts)-1]
 	}
-	if len(parts) > 1 && parts[0] != "pg_catalog" {
+	b.qualifyOperator(parts, n.Location)
+	if len(parts) > 1 && parts[0] != "pg_catalog" && len(builtins.ExtensionOperators(op)) == 0 {
 		return nil, b.errorf(n.Location, pgerrcode.InvalidSchemaName, "schema \"%s\" does not exist", parts[0])
 	}
 	switch n.Kind {
@@ -146,7 +148,11 @@ func (b *Binder) operator(op string, l, r expr.Expr, loc int32) (expr.Expr, erro
 		lt = l.Type()
 	}
 	rt := r.Type()
-	c := resolveOperator(op, lt, rt)
+	all, err := b.operators(op, lt, rt, loc)
+	if err != nil {
+		return nil, err
+	}
+	c := resolveOperator(all, lt, rt)
 	if c == nil {
 		return nil, b.noOperator(op, l, r, loc)
 	}
@@ -197,12 +203,14 @@ func cmpFamily(t types.OID) types.OID {
 	case types.OIDInt2, types.OIDInt4, types.OIDInt8:
 		return 'i'
 	case types.OIDOID, types.OIDRegClass, types.OIDRegType, types.OIDRegProc, types.OIDRegProcedure, types.OIDRegNamespace,
-		types.OIDRegRole, types.OIDRegOper, types.OIDRegOperator, types.OIDRegCollation:
+		types.OIDRegRole, types.OIDRegOper, types.OIDRegOperator, types.OIDRegCollation, types.OIDRegConfig, types.OIDRegDictionary:
 		return 'o'
 	case types.OIDText, types.OIDVarChar, types.OIDName:
 		return 't'
 	case types.OIDBPChar:
 		return 'c'
+	case types.OIDCIText:
+		return 'C'
 	case types.OIDFloat4, types.OIDFloat8:
 		return 'f'
 	case types.OIDNumeric:
@@ -258,7 +266,11 @@ func (b *Binder) pairOperator(op string, l, r expr.Expr, loc int32) (cl, cr, cmp
 		return x.Args[0], x.Args[1], &n, nil
 	}
 	// Two constants were folded: bind over stand-ins of the same types.
-	c := resolveOperator(op, l.Type(), r.Type())
+	all, err := b.operators(op, l.Type(), r.Type(), loc)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	c := resolveOperator(all, l.Type(), r.Type())
 	args, result, err := b.coerceArgs(c, []expr.Expr{l, r}, loc)
 	if err != nil {
 		return nil, nil, nil, err

@@ -104,7 +104,7 @@ func (q *selectBody) at(pos int) *target {
 // orderable refuses types without an order.
 func (b *Binder) orderable(t types.OID, loc int32) error {
 	switch t {
-	case types.OIDJSON, types.OIDXML, types.OIDACLItem:
+	case types.OIDJSON, types.OIDXML, types.OIDACLItem, types.OIDJSONPath:
 		return b.errorf(loc, pgerrcode.UndefinedFunction, "could not identify an ordering operator for type %s", typeName(t)).
 			WithHint("Use an explicit ordering operator or modify the query.")
 	}
@@ -112,7 +112,7 @@ func (b *Binder) orderable(t types.OID, loc int32) error {
 }
 
 func (b *Binder) equatable(t types.OID, loc int32) error {
-	if t == types.OIDJSON || t == types.OIDXML {
+	if t == types.OIDJSON || t == types.OIDXML || t == types.OIDJSONPath {
 		return b.errorf(loc, pgerrcode.UndefinedFunction, "could not identify an equality operator for type %s", typeName(t))
 	}
 	return nil

@@ -30,6 +30,7 @@ type candidate struct {
 	outName  string // of a single OUT parameter
 	outTypes []types.OID
 	overload
+	member
 }
 
 // category returns a type's category and whether it is the preferred one in it.

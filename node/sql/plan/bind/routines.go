@@ -199,6 +199,10 @@ func unhidden(l []candidate) (out []candidate) {
 func (b *Binder) resolveOverload(n *ast.FuncCall, of callee, named []string, args []expr.Expr, procedure bool) (*candidate, error) {
 	parts, in := names(n.Funcname), typesOf(args)
 	all := unhidden(b.candidates(of, parts[len(parts)-1], callShape{len(args), named, n.FuncVariadic}, procedure))
+	all, err := b.withMemberFunctions(n, all, in)
+	if err != nil {
+		return nil, err
+	}
 	fit := slices.DeleteFunc(slices.Clone(all), func(c candidate) bool { return !sameTypes(c.args, in) })
 	if len(fit) == 0 {
 		fit = matching(all, in)

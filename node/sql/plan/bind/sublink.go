@@ -105,7 +105,7 @@ func (b *Binder) quantified(x *exprCtx, n *ast.SubLink, q *query, s *expr.Subque
 		if cmp.Type() != types.OIDBool {
 			return nil, b.errorf(n.Location, pgerrcode.DatatypeMismatch, "row comparison operator must yield type boolean, not type %s", typeName(cmp.Type()))
 		}
-		s.Hash = s.Hash && isEq(cmp) && cmpFamily(cl.Type()) != 'c' && cr == rights[i]
+		s.Hash = s.Hash && isEq(cmp) && cmpFamily(cl.Type()) != 'c' && cmpFamily(cl.Type()) != 'C' && cr == rights[i]
 		if cr != rights[i] {
 			cmp = castSecond(cmp, rights[i], cr)
 		}

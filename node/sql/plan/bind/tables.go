@@ -40,21 +40,29 @@ func makeOperatorCandidates(name string, n int) []candidate {
 		if (o.Left == 0) != (n == 1) || o.Proc == nil {
 			continue
 		}
-		c := candidate{oid: o.Proc.OID, args: []types.OID{o.Right}, result: o.Result, strict: o.Proc.Strict,
-			vol: expr.Volatility(o.Proc.PlanVolatility()), proc: o.Proc, kind: 'f'}
-		if n == 2 {
-			c.args = []types.OID{o.Left, o.Right}
-		}
-		out = append(out, c)
+		out = append(out, operatorCandidate(o, n))
 	}
 	return out
+}
+
+func operatorCandidate(o *builtins.Operator, n int) candidate {
+	c := candidate{oid: o.Proc.OID, args: []types.OID{o.Right}, result: o.Result, strict: o.Proc.Strict,
+		vol: expr.Volatility(o.Proc.PlanVolatility()), proc: o.Proc, kind: 'f'}
+	if n == 2 {
+		c.args = []types.OID{o.Left, o.Right}
+	}
+	return c
 }
 
 // functionCandidates returns the overloads of a name that n arguments fit in number. With
 // explicitVariadic the call said VARIADIC, so that its last argument is the array.
 func functionCandidates(name string, n int, explicitVariadic bool) []candidate {
+	return procCandidates(builtins.ProcsByName(name), n, explicitVariadic)
+}
+
+func procCandidates(procs []*builtins.Proc, n int, explicitVariadic bool) []candidate {
 	var out []candidate
-	for _, p := range builtins.ProcsByName(name) {
+	for _, p := range procs {
 		if p.Kind == 'p' {
 			continue
 		}
@@ -264,7 +272,8 @@ func sessionDependent(t types.OID) bool {
 	cat, _ := category(t)
 	switch t {
 	case types.OIDFloat4, types.OIDFloat8, types.OIDBytea, types.OIDRegClass, types.OIDRegType, types.OIDRegProc,
-		types.OIDRegProcedure, types.OIDRegNamespace, types.OIDRegRole, types.OIDRegOper, types.OIDRegOperator, types.OIDRegCollation:
+		types.OIDRegProcedure, types.OIDRegNamespace, types.OIDRegRole, types.OIDRegOper, types.OIDRegOperator, types.OIDRegCollation,
+		types.OIDRegConfig, types.OIDRegDictionary:
 		return true
 	}
 	return cat == 'D' || cat == 'T' || t.IsUser() || t == types.OIDRecord

@@ -90,6 +90,12 @@ func userType(env *types.Env, parts []string, array bool) (*types.Type, error) {
 }
 
 func (b *Binder) typeName(n *ast.TypeName) (types.OID, int32, error) {
+	if t, _ := b.memberType(names(n.Names), n.Location); t != nil && len(n.Typmods) == 0 { // TypeNameIn reports errors
+		if len(n.ArrayBounds) > 0 && !t.IsArray() {
+			return t.Array, -1, nil
+		}
+		return t.OID, -1, nil
+	}
 	oid, mod, err := TypeNameIn(b.opts.Env, n)
 	if oid != oid.Element() && len(n.ArrayBounds) == 0 { // _name: a pinned name would mean the element type
 		b.uses(catalog.ID(oid.Descriptor()), -1)

@@ -18,6 +18,8 @@ type Uses struct {
 	names map[int32]catalog.ID
 	// values has the pinned form of the constants that hold enum values, by where they begin.
 	values map[int32]string
+	// operators are the locations among those that have an operator.
+	operators []int32
 }
 
 // uses notes that the statement uses a type, a function or a member of an extension. id is the descriptor's. loc is
@@ -71,6 +73,8 @@ func (u *Uses) pin(text string, offset int) string {
 		case at < 0 || at >= len(text):
 		case u.values[loc] != "":
 			text = text[:at] + stringConstant.ReplaceAllLiteralString(text[at:], u.values[loc])
+		case slices.Contains(u.operators, loc):
+			text = text[:at] + pinOperator(text[at:], u.names[loc])
 		default:
 			text = text[:at] + catalog.PinnedSchema(u.names[loc]) + "." + qualifiers.ReplaceAllString(text[at:], "")
 		}

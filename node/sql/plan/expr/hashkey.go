@@ -102,6 +102,12 @@ func HashNormal(t types.OID, d types.Datum) types.Datum {
 	if t == types.OIDBPChar && !d.IsNull() {
 		return trimBlanks(d)
 	}
+	if t == types.OIDTSQuery && !d.IsNull() {
+		return types.PlainTSQuery(d)
+	}
+	if t == types.OIDCIText && !d.IsNull() {
+		return types.NewString(types.FoldCIText(d.Str()))
+	}
 	return d
 }
 

@@ -85,6 +85,9 @@ func compareTyped(t types.OID, l, r types.Datum) int {
 	if t == types.OIDBPChar {
 		return types.Compare(trimBlanks(l), trimBlanks(r))
 	}
+	if t == types.OIDCIText || types.IsTextSearch(t) {
+		return types.Comparator(t)(l, r)
+	}
 	return types.Compare(l, r)
 }
 
