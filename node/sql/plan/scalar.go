@@ -24,9 +24,6 @@ func (p *Plan) Scalar() expr.Expr {
 	return top.Exprs[p.Physical.Slots[0]]
 }
 
-// firstUserOID is above the OIDs of all built-in types.
-const firstUserOID = 16384
-
 // IsPure reports whether the value of an expression without columns depends on nothing but its parameters: not on
 // the session, and not on the catalog.
 func IsPure(e expr.Expr) bool {
@@ -36,7 +33,7 @@ func IsPure(e expr.Expr) bool {
 			_, builtIn := builtins.ProcByOID(c.OID)
 			pure = pure && c.Vol == expr.Immutable && (builtIn || c.OID == 0)
 		}
-		pure = pure && x.Type() < firstUserOID
+		pure = pure && !x.Type().IsUser()
 		return pure
 	})
 	return pure

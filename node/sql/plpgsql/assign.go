@@ -53,8 +53,8 @@ func (s *assignment) run(f *frame) (flow, error) {
 	if err := f.assign(s.to, v); err != nil {
 		return goesOn, err
 	}
-	// The array is a copy. Only a domain has another OID than an array type, and needs its check each time.
-	f.slots[s.to.v.slot].private = s.to.field == "" && v.d.Kind() == types.KindArray && isBuiltin(old.t.OID)
+	// The array is a copy. A domain needs its check after each change.
+	f.slots[s.to.v.slot].private = s.to.field == "" && v.d.Kind() == types.KindArray && old.t.Domain == 0
 	return goesOn, nil
 }
 
@@ -118,7 +118,7 @@ func (f *frame) replace(whole value, name string, path []step, v value) (_ value
 	if v, err = f.replace(old, field, path[1:], v); err != nil {
 		return v, err
 	}
-	return withField(value{whole.d, t}, i, v.d)
+	return f.withField(value{whole.d, t}, i, v.d)
 }
 
 func (f *frame) replaceElements(whole value, name string, path []step, v value) (_ value, err error) {
@@ -126,13 +126,13 @@ func (f *frame) replaceElements(whole value, name string, path []step, v value) 
 	switch {
 	case t.OID == types.OIDJSONB:
 		return v, pgerror.New(pgerrcode.FeatureNotSupported, "subscripting jsonb is not supported")
-	case t.Elem == 0:
+	case t.elem() == 0:
 		return v, pgerror.New(pgerrcode.DatatypeMismatch, "cannot subscript type %s because it does not support subscripting", types.TypeName(t.OID))
 	}
 	if err := types.CheckDims(len(subs)); err != nil {
 		return v, err
 	}
-	old := &types.Array{Elem: t.Elem}
+	old := &types.Array{Elem: t.elem()}
 	if !whole.d.IsNull() {
 		old = whole.d.Array()
 	}
@@ -141,9 +141,9 @@ func (f *frame) replaceElements(whole value, name string, path []step, v value) 
 	if err != nil {
 		return v, err
 	}
-	part := value{t: &Type{OID: t.Elem, Mod: t.Mod}}
+	part := value{t: &Type{OID: t.elem(), Mod: t.Mod}}
 	if isSlice {
-		part.t = t
+		part.t = &Type{OID: t.OID, Mod: t.Mod}
 	} else if i := offset(old.Dims, box); i >= 0 {
 		part.d = old.Values[i]
 	}
@@ -158,7 +158,10 @@ func (f *frame) replaceElements(whole value, name string, path []step, v value) 
 		values = v.d.Array().Values
 	}
 	a, err := f.overwrite(old, box, values)
-	return value{types.NewArray(a), t}, err
+	if err != nil {
+		return v, err
+	}
+	return f.inDomain(value{types.NewArray(a), t})
 }
 
 func errSubscript(message string) *pgerror.Error {

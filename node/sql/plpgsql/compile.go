@@ -100,6 +100,14 @@ func (c *compiler) signature() (err error) {
 	if r.result, err = describe(c.ctx, c.host, &r.def.Result); err != nil {
 		return err
 	}
+	for i := range r.def.Result.Fields { // OUT parameters may be domains
+		field := &r.def.Result.Fields[i].Type
+		if field.OID.Element().IsDomain() {
+			if *field, err = field.current(c.ctx, c.host.Catalog); err != nil {
+				return err
+			}
+		}
+	}
 	if r.def.Result.OID == types.OIDTrigger {
 		return c.triggerVariables()
 	}
@@ -113,6 +121,9 @@ func (c *compiler) signature() (err error) {
 			return pgerror.New(pgerrcode.InvalidFunctionDefinition, "parameter name \"%s\" used more than once", p.Name)
 		}
 		v := c.declare("$"+strconv.Itoa(i+1), t)
+		if t.OID.IsComposite() {
+			v.resolve = t.current
+		}
 		if p.Name != "" {
 			v.name = p.Name
 			c.alias(p.Name, v)

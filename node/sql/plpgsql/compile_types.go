@@ -1,6 +1,7 @@
 package plpgsql
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -14,21 +15,26 @@ import (
 
 func builtin(oid types.OID) *Type { return &Type{OID: oid, Mod: -1} }
 
-func isBuiltin(oid types.OID) bool {
-	_, ok := types.Lookup(oid)
-	return ok
+// elem returns the element type of an array, or 0.
+func (t *Type) elem() types.OID {
+	if b, ok := types.Lookup(t.OID); ok && b.IsArray() {
+		return b.Elem
+	}
+	return 0
 }
 
-// describe completes a type with its fields or its element type.
+// describe completes a composite type with its fields, and resolves a domain.
 func describe(ctx context.Context, h Host, t *Type) (*Type, error) {
-	if t.Fields != nil || t.Elem != 0 {
+	if t.Fields != nil || !t.OID.IsComposite() && !t.OID.Element().IsDomain() {
 		return t, nil
 	}
-	if b, ok := types.Lookup(t.OID); ok && !b.IsArray() {
-		return t, nil
-	}
-	full, err := h.Catalog.Type(ctx, &ast.TypeName{TypeOid: uint32(t.OID), Typemod: t.Mod})
+	full, err := t.current(ctx, h.Catalog)
 	return &full, err
+}
+
+// current looks the type up again.
+func (t *Type) current(ctx context.Context, cat Catalog) (Type, error) {
+	return cat.Type(ctx, &ast.TypeName{TypeOid: uint32(cmp.Or(t.Domain, t.OID)), Typemod: t.Mod})
 }
 
 // dataType reads the type of a declaration. It returns a variable that has the type.
@@ -87,8 +93,7 @@ func (c *compiler) typeOf(parts []string) (*variable, error) {
 		if i < 0 {
 			return Type{}, pgerror.New(pgerrcode.UndefinedColumn, "column \"%s\" of relation \"%s\" does not exist", column, strings.Join(table, "."))
 		}
-		t := row.Fields[i].Type
-		return cat.Type(ctx, &ast.TypeName{TypeOid: uint32(t.OID), Typemod: t.Mod})
+		return row.Fields[i].Type.current(ctx, cat)
 	})
 	if e, ok := err.(*pgerror.Error); ok && (e.Code == pgerrcode.UndefinedTable || e.Code == pgerrcode.UndefinedColumn) { //nolint:errorlint // not what wraps one
 		return nil, nil
@@ -124,7 +129,7 @@ func (c *compiler) namedType() (*variable, error) {
 	}
 	name := sts[0].Node.GetDropStmt().GetObjects()[0].GetTypeName()
 	like, err := c.lookUp(func(ctx context.Context, cat Catalog) (Type, error) { return cat.Type(ctx, name) })
-	if t := *like.typ; err == nil && t.Fields == nil {
+	if t := like.typ; t.Fields == nil && t.Domain == 0 && !t.OID.IsUser() {
 		like.resolve = nil
 	}
 	return like, err

@@ -39,6 +39,26 @@ func (b *block) run(f *frame) (next flow, err error) {
 
 // initialize gives a variable its first value, each time that its block begins.
 func (f *frame) initialize(v *variable) (err error) {
+	if err := f.reset(v); err != nil {
+		return err
+	}
+	s := &f.slots[v.slot]
+	first := s.value
+	switch {
+	case v.cursor != nil:
+		first.d = types.NewString(v.name)
+	case v.initial != nil:
+		if first, err = f.eval(v.initial); err != nil {
+			return err
+		}
+	case s.declared.Domain != 0:
+		first = null() // a domain may refuse it
+	}
+	return f.assign(reference{v: v}, first)
+}
+
+// reset makes a variable NULL, of the type that its declaration means now.
+func (f *frame) reset(v *variable) error {
 	s := &f.slots[v.slot]
 	if v.resolve != nil {
 		t, err := v.resolve(f.ctx, f.host.Catalog)
@@ -48,18 +68,7 @@ func (f *frame) initialize(v *variable) (err error) {
 		s.declared = &t
 	}
 	s.value, s.private = value{t: s.declared}, false
-	first := s.value
-	switch {
-	case v.cursor != nil:
-		first.d = types.NewString(v.name)
-	case v.initial != nil:
-		if first, err = f.eval(v.initial); err != nil {
-			return err
-		}
-	case !isBuiltin(s.declared.OID):
-		first = null() // a domain may refuse it
-	}
-	return f.assign(reference{v: v}, first)
+	return nil
 }
 
 // choice is IF or CASE.
@@ -252,11 +261,7 @@ func (s *foreach) check(f *frame, v value) error {
 		if err != nil {
 			return err
 		}
-		t, err := describe(f.ctx, f.host, to.t)
-		if err != nil {
-			return err
-		}
-		takesArray = t.Elem != 0
+		takesArray = to.t.elem() != 0
 	}
 	switch {
 	case s.slice > 0 && !takesArray:

@@ -65,17 +65,17 @@ func (h handler) matches(code string) bool {
 
 // guarded runs the body in a subtransaction, and a handler if it fails. Variables keep what the body has assigned.
 func (b *block) guarded(f *frame) (next flow, err error) {
-	var failure error
-	caught, err := f.host.SQL.Try(f.ctx, func() error {
-		next, failure = f.run(b.body)
-		return failure
+	caught, err := f.host.SQL.Try(f.ctx, func() (err error) {
+		next, err = f.run(b.body)
+		return err
 	})
 	if caught == nil {
 		return next, err
 	}
 	i := slices.IndexFunc(b.handlers, func(h handler) bool { return h.matches(caught.Code) })
 	if i < 0 {
-		return goesOn, failure
+		f.located = caught
+		return goesOn, caught
 	}
 	if err := cmp.Or(f.store(b.sqlstate, text(caught.Code)), f.store(b.sqlerrm, text(caught.Message))); err != nil {
 		return goesOn, err

@@ -28,6 +28,7 @@ type frame struct {
 	rowCount int64
 	handling *pgerror.Error // in a handler: its error
 	located  *pgerror.Error // has this call's CONTEXT line already
+	returns  *Type          // the result type
 	result   value
 	emit     func(types.Datum) error
 }
@@ -101,13 +102,18 @@ func (f *frame) runOne(s statement) (flow, error) {
 	return next, err
 }
 
+// maxContext bounds the CONTEXT of an error from deep within a recursion.
+const maxContext = 16 << 10
+
 // locate adds this call's line to an error's CONTEXT, once. where follows the routine's name.
 func (f *frame) locate(err error, where string) error {
 	if e, ok := err.(*pgerror.Error); err == nil || ok && e == f.located { //nolint:errorlint // asks for the very same error
 		return err
 	}
 	return pgerror.Amend(err, func(e *pgerror.Error) {
-		e.AddContext(f.line(where))
+		if len(e.Where) < maxContext {
+			e.AddContext(f.line(where))
+		}
 		f.located = e
 	})
 }
@@ -116,7 +122,7 @@ func (f *frame) line(where string) string { return "PL/pgSQL function " + f.r.de
 
 // trace adds the lines of a call and of those around it to an error's CONTEXT.
 func (f *frame) trace(e *pgerror.Error) {
-	for ; f != nil; f = f.caller {
+	for ; f != nil && len(e.Where) < maxContext; f = f.caller {
 		if f.running != nil {
 			e.AddContext(f.running.context())
 		}

@@ -83,7 +83,7 @@ const (
 
 // Catalog looks up types.
 type Catalog interface {
-	// Type resolves a type's name or OID.
+	// Type resolves a type's name or OID. The types of its fields have no Fields.
 	Type(ctx context.Context, name *ast.TypeName) (Type, error)
 	// RowType returns the type of a relation's rows.
 	RowType(ctx context.Context, name []string) (Type, error)
@@ -105,8 +105,8 @@ type Type struct {
 	Mod int32 // -1: none
 	// Fields is set for a row type whose columns are known.
 	Fields []Field
-	// Elem is the element type of an array. Only Catalog needs to set it.
-	Elem types.OID
+	// Domain is the domain that was declared, or 0. OID and Mod are its base type then.
+	Domain types.OID
 }
 
 // Field is a column of a row type.

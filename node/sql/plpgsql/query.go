@@ -1,6 +1,7 @@
 package plpgsql
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 	"strings"
@@ -62,7 +63,7 @@ func (q *query) context() string {
 func (q *query) failed(err error, line bool) error {
 	return pgerror.Amend(err, func(e *pgerror.Error) {
 		if e.Position == 0 {
-			if line {
+			if line && len(e.Where) < maxContext {
 				e.AddContext(q.context())
 			}
 			return
@@ -190,7 +191,24 @@ func (f *frame) prepare(q *query, slots []slot) (bound, error) {
 		return b, q.failed(err, true)
 	}
 	b.info = b.st.Info()
-	return b, nil
+	return b, f.checkRowTypes(b)
+}
+
+// checkRowTypes refuses a plan that would misread a row, because its type has changed while a variable held it.
+func (f *frame) checkRowTypes(b bound) error {
+	for _, in := range b.inputs {
+		if !in.t.OID.IsComposite() || in.t.Fields == nil {
+			continue
+		}
+		now, err := in.t.current(f.ctx, f.host.Catalog)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(now.oids(), in.t.oids()) {
+			return pgerror.New(pgerrcode.FeatureNotSupported, "the type of variable \"%s\" has changed since its block began", in.ref.v.name)
+		}
+	}
+	return nil
 }
 
 // bind returns the query's cached plan, or a new one if that does not fit any more. It leaves the arguments in
@@ -266,7 +284,7 @@ func (f *frame) eval(q *query) (value, error) {
 	switch {
 	case err == nil && n > 1:
 		e := pgerror.New(pgerrcode.CardinalityViolation, "query returned more than one row")
-		e.AddContext("query: " + q.text)
+		e.AddContext("query: " + cmp.Or(q.assigned, q.text))
 		return v, e
 	case n == 1:
 		v.d = row[0]

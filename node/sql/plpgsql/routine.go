@@ -104,10 +104,8 @@ func (r *Routine) CallSet(ctx context.Context, h Host, args []types.Datum, emit 
 
 // call runs the body. what names the routine in errors.
 func (f *frame) call(args []types.Datum, what string) error {
-	for i, v := range f.r.in {
-		if err := f.store(v, value{args[i], v.typ}); err != nil {
-			return err
-		}
+	if err := f.receive(args); err != nil {
+		return f.locate(err, " while storing call arguments into local variables")
 	}
 	f.setFound(false)
 	next, err := f.runOne(f.r.body)
@@ -115,6 +113,31 @@ func (f *frame) call(args []types.Datum, what string) error {
 		err = pgerror.New(pgerrcode.FunctionExecutedNoReturnStatement, "control reached end of %s without RETURN", what)
 	}
 	return f.locate(err, "")
+}
+
+// receive stores the arguments. The fields of composite types may have changed since the last call.
+func (f *frame) receive(args []types.Datum) error {
+	if f.returns = f.r.result; f.returns.OID.IsComposite() {
+		t, err := f.returns.current(f.ctx, f.host.Catalog)
+		if err != nil {
+			return err
+		}
+		f.returns = &t
+	}
+	for _, v := range f.r.out {
+		if err := f.reset(v); err != nil {
+			return err
+		}
+	}
+	for i, v := range f.r.in {
+		if err := f.reset(v); err != nil {
+			return err
+		}
+		if err := f.store(v, value{args[i], f.slots[v.slot].declared}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // outputs returns the OUT parameters as the result.
@@ -126,7 +149,7 @@ func (f *frame) outputs() types.Datum {
 	row := &types.Record{Types: make([]types.OID, len(out)), Values: make([]types.Datum, len(out)), Names: make([]string, len(out))}
 	for i, v := range out {
 		row.Types[i], row.Values[i], row.Names[i] = v.typ.OID, f.whole(v).d, v.name
-		if fields := f.r.result.Fields; len(fields) == len(out) {
+		if fields := f.returns.Fields; len(fields) == len(out) {
 			row.Names[i] = fields[i].Name
 		}
 	}
@@ -135,7 +158,7 @@ func (f *frame) outputs() types.Datum {
 
 // asResult converts a value to the result type. A row must have that type's columns, or mismatch is the error.
 func (f *frame) asResult(v value, mismatch string) (types.Datum, error) {
-	if to := f.r.result; to.isRow() && !v.d.IsNull() {
+	if to := f.returns; to.isRow() && !v.d.IsNull() {
 		if v.d.Kind() != types.KindRecord {
 			return types.Null, errNotComposite()
 		}
@@ -145,7 +168,7 @@ func (f *frame) asResult(v value, mismatch string) (types.Datum, error) {
 			}
 		}
 	}
-	v, err := f.convert(v, f.r.result)
+	v, err := f.convert(v, f.returns)
 	return v.d, err
 }
 
@@ -178,7 +201,7 @@ func (s *returnStatement) run(f *frame) (_ flow, err error) {
 		return returns, nil
 	}
 	if f.result, err = f.eval(s.value); err == nil && !f.result.d.IsNull() && f.result.d.Kind() != types.KindRecord &&
-		(f.r.result.isRow() || f.r.result.OID == types.OIDTrigger) {
+		(f.returns.isRow() || f.returns.OID == types.OIDTrigger) {
 		err = errNotComposite()
 	}
 	return returns, err
@@ -198,10 +221,13 @@ func (s *returnNext) run(f *frame) (flow, error) {
 		return goesOn, err
 	}
 	mismatch := "returned record type does not match expected record type"
-	if s.value.bare.v != nil {
+	if bare := s.value.bare; bare.v != nil {
+		if bare.field == "" && v.t.isRow() && v.t.Fields == nil {
+			return goesOn, errUnassigned(bare.v)
+		}
 		mismatch = "wrong record type supplied in RETURN NEXT"
 	}
-	if t := f.r.result; v.d.IsNull() && t.Fields != nil {
+	if t := f.returns; v.d.IsNull() && t.Fields != nil {
 		return goesOn, f.emit(newRecord(t, make([]types.Datum, len(t.Fields))))
 	}
 	d, err := f.asResult(v, mismatch)
@@ -221,9 +247,9 @@ func (s *returnQuery) run(f *frame) (flow, error) {
 	if err != nil {
 		return goesOn, err
 	}
-	row, want := b.info.Row, f.r.result.Fields
-	if !f.r.result.isRow() {
-		want = []Field{{Type: *f.r.result}}
+	row, want := b.info.Row, f.returns.Fields
+	if !f.returns.isRow() {
+		want = []Field{{Type: *f.returns}}
 	}
 	if row == nil {
 		return goesOn, b.notQuery()
@@ -236,10 +262,10 @@ func (s *returnQuery) run(f *frame) (flow, error) {
 	n := int64(0)
 	_, err = f.runRows(b, 0, func(values []types.Datum) (err error) {
 		var v value
-		if f.r.result.isRow() {
-			v, err = f.rowAs(f.r.result, row, values)
+		if f.returns.isRow() {
+			v, err = f.rowAs(f.returns, row, values)
 		} else {
-			v, err = f.convert(value{values[0], &row.Fields[0].Type}, f.r.result)
+			v, err = f.convert(value{values[0], &row.Fields[0].Type}, f.returns)
 		}
 		if err != nil {
 			return err

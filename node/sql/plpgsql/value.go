@@ -36,8 +36,8 @@ func (t *Type) oids() []types.OID {
 
 // plansLike reports whether a plan for values of type t fits those of type u.
 func (t *Type) plansLike(u *Type) bool {
-	return t == u || t.OID == u.OID && (t.OID != types.OIDRecord || (t.Fields == nil) == (u.Fields == nil) &&
-		slices.EqualFunc(t.Fields, u.Fields, func(a, b Field) bool { return a.Name == b.Name && a.Type.OID == b.Type.OID }))
+	return t == u || t.OID == u.OID && (t.Fields == nil) == (u.Fields == nil) &&
+		slices.EqualFunc(t.Fields, u.Fields, func(a, b Field) bool { return a.Name == b.Name && a.Type.OID == b.Type.OID })
 }
 
 // newRecord makes a row of a type. It keeps values.
@@ -68,8 +68,10 @@ func (f *frame) fields(v value) (*Type, error) {
 // convert casts a value as an assignment does. A row goes into another row type field by field.
 func (f *frame) convert(v value, to *Type) (value, error) {
 	switch {
-	case v.t == to, v.t.OID == to.OID && to.OID != types.OIDRecord && (to.Mod < 0 || to.Mod == v.t.Mod):
-		return value{v.d, to}, nil
+	case v.t == to:
+		return v, nil
+	case v.t.OID == to.OID && !to.isRow() && (to.Mod < 0 || to.Mod == v.t.Mod):
+		return f.inDomain(value{v.d, to})
 	case v.d.Kind() == types.KindRecord:
 		to, err := describe(f.ctx, f.host, to)
 		if err != nil {
@@ -91,11 +93,27 @@ func (f *frame) convert(v value, to *Type) (value, error) {
 	return value{d, to}, err
 }
 
+// inDomain checks a value against the domain of its type, if that has one.
+func (f *frame) inDomain(v value) (_ value, err error) {
+	if v.t.Domain != 0 {
+		v.d, err = f.host.SQL.Convert(f.ctx, v.d, v.t, v.t)
+	}
+	return v, err
+}
+
+// checkedRow makes a value of a row type. It keeps values.
+func (f *frame) checkedRow(t *Type, values []types.Datum) (value, error) {
+	v := value{newRecord(t, values), t}
+	if err := v.d.Record().CheckDepth(); err != nil {
+		return v, err
+	}
+	return f.inDomain(v)
+}
+
 // rowAs makes a value of a row type from a row of another. Missing fields are NULL, and extra ones are dropped.
 func (f *frame) rowAs(to, from *Type, row []types.Datum) (value, error) {
 	if to.Fields == nil {
-		d := newRecord(from, slices.Clone(row))
-		return value{d, from}, d.Record().CheckDepth()
+		return f.checkedRow(from, slices.Clone(row))
 	}
 	values := make([]types.Datum, len(to.Fields))
 	for i := range values {
@@ -105,8 +123,7 @@ func (f *frame) rowAs(to, from *Type, row []types.Datum) (value, error) {
 		}
 		values[i] = v.d
 	}
-	d := newRecord(to, values)
-	return value{d, to}, d.Record().CheckDepth()
+	return f.checkedRow(to, values)
 }
 
 // column returns a column of a row, or NULL if the row has none there.
@@ -206,7 +223,7 @@ func (f *frame) assign(to reference, v value) error {
 	if v, err = f.convert(v, &s.t.Fields[i].Type); err != nil {
 		return err
 	}
-	row, err := withField(s.value, i, v.d)
+	row, err := f.withField(s.value, i, v.d)
 	if err != nil {
 		return err
 	}
@@ -214,14 +231,13 @@ func (f *frame) assign(to reference, v value) error {
 }
 
 // withField returns a row with another value in one field.
-func withField(row value, i int, d types.Datum) (value, error) {
+func (f *frame) withField(row value, i int, d types.Datum) (value, error) {
 	values := make([]types.Datum, len(row.t.Fields))
 	if !row.d.IsNull() {
 		copy(values, row.d.Record().Values)
 	}
 	values[i] = d
-	row.d = newRecord(row.t, values)
-	return row, row.d.Record().CheckDepth()
+	return f.checkedRow(row.t, values)
 }
 
 // target takes a row: a variable with fields, or a list of others.

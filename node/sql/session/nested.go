@@ -40,8 +40,9 @@ type nesting struct {
 	stepped bool
 	// gaveUp says that a statement has used up its retries. Those around it must not multiply them.
 	gaveUp bool
-	// ended says that a routine has ended the transaction that the client's statement began in.
-	ended bool
+	// ended says that a routine has ended the transaction that the client's statement began in. unused says that it
+	// has run nothing but SET in the new one.
+	ended, unused bool
 }
 
 // variables are the names that a nested statement may use, and their values.
@@ -60,7 +61,7 @@ const (
 
 func (n *nesting) tooDeep() bool {
 	var pc [1]uintptr
-	return n.depth >= maxNesting || n.depth%8 == 7 && runtime.Callers(maxFrames, pc[:]) > 0
+	return n.depth >= maxNesting || n.depth%64 == 63 && runtime.Callers(maxFrames, pc[:]) > 0
 }
 
 // begins prepares for a statement of the client.

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -45,6 +46,17 @@ type cast struct {
 
 // maxCasts bounds plState.casts.
 const maxCasts = 1024
+
+// keep caches a conversion, unless a schema change can alter it.
+func (pl *plState) keep(key conversion, e expr.Expr) {
+	if key.from.IsUser() || key.to.OID.IsUser() || key.to.Domain != 0 {
+		return
+	}
+	if pl.casts == nil || len(pl.casts) >= maxCasts {
+		pl.casts = map[conversion]cast{}
+	}
+	pl.casts[key] = cast{e, plan.IsPure(e)}
+}
 
 // plSession implements plpgsql.SQL, plpgsql.Catalog and plpgsql.Client.
 type plSession struct {
@@ -109,7 +121,7 @@ func inStatement(err error, st *parser.Statement, body string) error {
 
 // Convert implements plpgsql.SQL.
 func (h *plSession) Convert(ctx context.Context, d types.Datum, from, to *plpgsql.Type) (out types.Datum, err error) {
-	s, key := h.s, conversion{from.OID, catalog.TypeRef{OID: to.OID, Mod: to.Mod}}
+	s, key := h.s, conversion{from.OID, catalog.TypeRef{OID: to.OID, Mod: to.Mod, Domain: to.Domain}}
 	c, known := s.pl.casts[key]
 	if c.pure {
 		return s.computePure(ctx, c.e, d)
@@ -119,10 +131,7 @@ func (h *plSession) Convert(ctx context.Context, d types.Datum, from, to *plpgsq
 			if c.e, err = plan.Conversion(ctx, s.planContext(ctx), key.from, key.to); err != nil {
 				return err
 			}
-			if s.pl.casts == nil || len(s.pl.casts) >= maxCasts {
-				s.pl.casts = map[conversion]cast{}
-			}
-			s.pl.casts[key] = cast{c.e, plan.IsPure(c.e)}
+			s.pl.keep(key, c.e)
 		}
 		ec := s.execContext(ctx, nil, false)
 		ec.Eval.Memory = ec.Memory
@@ -155,13 +164,18 @@ func (h *plSession) Try(ctx context.Context, f func() error) (caught *pgerror.Er
 	if err := step(ctx, func() (string, error) { return s.savepointStmt(subtransaction) }); err != nil {
 		return nil, err
 	}
+	s.nest.unused = false
 	s.pl.guarded++
 	defer func() { s.pl.guarded-- }()
 	if err = f(); err != nil {
 		if caught = s.catchable(ctx, err); caught != nil {
-			if err = step(ctx, func() (string, error) { return s.rollbackToStmt(ctx, subtransaction) }); err != nil {
-				caught = nil
-			}
+			err = step(ctx, func() (string, error) {
+				caught, _ = errors.AsType[*pgerror.Error](s.nameTypes(ctx, caught)) // the rollback may drop them
+				return s.rollbackToStmt(ctx, subtransaction)
+			})
+		}
+		if err != nil {
+			caught = nil
 		}
 	}
 	released := step(context.WithoutCancel(ctx), func() (string, error) { return s.releaseStmt(subtransaction) })
@@ -198,7 +212,7 @@ func (s *Session) catchable(ctx context.Context, err error) *pgerror.Error {
 func (h *plSession) EndTransaction(ctx context.Context, commit, chain bool) (err error) {
 	s := h.s
 	switch {
-	case s.inBlock() || len(s.nest.running) > 0:
+	case s.several, !s.tx.implicit, s.definer != nil, slices.ContainsFunc(s.nest.running, func(p *plan.Plan) bool { return p.Kind != plan.Call }):
 		return pgerror.New(pgerrcode.InvalidTransactionTermination, "invalid transaction termination")
 	case s.pl.guarded > 0 && commit:
 		return pgerror.New(pgerrcode.InvalidTransactionTermination, "cannot commit while a subtransaction is active")
@@ -222,31 +236,70 @@ func (h *plSession) EndTransaction(ctx context.Context, commit, chain bool) (err
 		s.tx.isolation, s.tx.readOnly, s.tx.deferrable = old.isolation, old.readOnly, old.deferrable
 	}
 	s.kvTxn().Step()
-	s.tx.statements = 1
+	s.tx.statements, s.nest.unused = 1, true
 	return err
 }
 
 // Type implements plpgsql.Catalog.
 func (h *plSession) Type(ctx context.Context, name *ast.TypeName) (plpgsql.Type, error) {
-	oid, mod, err := bind.TypeName(name)
-	if err != nil && len(name.ArrayBounds) == 0 {
-		var parts []string
-		for _, n := range name.Names {
-			parts = append(parts, n.GetString_().GetSval())
-		}
-		if t, missing := h.RowType(ctx, parts); missing == nil || retryable(missing) {
-			return t, missing
-		}
+	t, err := h.declared(ctx, name)
+	if err == nil || len(name.ArrayBounds) > 0 || len(name.Names) == 0 {
+		return t, err
 	}
-	t := plpgsql.Type{OID: oid, Mod: mod}
-	if b, ok := types.Lookup(oid); ok && b.IsArray() {
-		t.Elem = b.Elem
+	var parts []string
+	for _, n := range name.Names {
+		parts = append(parts, n.GetString_().GetSval())
+	}
+	if t, missing := h.columnsOf(ctx, parts); missing == nil || retryable(missing) {
+		return t, missing
 	}
 	return t, err
 }
 
+// declared resolves a type, with the base type of a domain and the fields of a composite type.
+func (h *plSession) declared(ctx context.Context, name *ast.TypeName) (t plpgsql.Type, err error) {
+	if t.OID, t.Mod, err = bind.TypeName(name); err == nil && !t.OID.IsUser() {
+		return t, nil
+	}
+	err = h.s.within(ctx, h.readOnly, func() error {
+		env := h.s.statementEnv(ctx)
+		oid, mod, err := bind.TypeNameIn(env, name)
+		if err != nil {
+			return err
+		}
+		ref, err := env.Declare(oid, mod)
+		if t = plType(ref); err != nil || !t.OID.IsComposite() {
+			return err
+		}
+		d, err := env.Define(t.OID)
+		if err != nil {
+			return err
+		}
+		t.Fields = make([]plpgsql.Field, len(d.Fields))
+		for i, f := range d.Fields {
+			t.Fields[i] = plpgsql.Field{Name: f.Name, Type: plType(f.Type)}
+		}
+		return nil
+	})
+	return t, err
+}
+
+func plType(r types.Ref) plpgsql.Type { return plpgsql.Type{OID: r.OID, Mod: r.Mod, Domain: r.Domain} }
+
 // RowType implements plpgsql.Catalog.
 func (h *plSession) RowType(ctx context.Context, name []string) (plpgsql.Type, error) {
+	n := &ast.TypeName{Typemod: -1}
+	for _, part := range name {
+		n.Names = append(n.Names, stringNode(part))
+	}
+	if t, err := h.declared(ctx, n); err == nil && t.Fields != nil || retryable(err) {
+		return t, err
+	}
+	return h.columnsOf(ctx, name)
+}
+
+// columnsOf returns the columns of a relation as a record. It serves the system catalogs, which have no row types.
+func (h *plSession) columnsOf(ctx context.Context, name []string) (plpgsql.Type, error) {
 	quoted := make([]string, len(name))
 	for i, part := range name {
 		quoted[i] = catalog.QuoteIdent(part)
@@ -281,9 +334,10 @@ func (h *plSession) Text(ctx context.Context, d types.Datum, t types.OID) (text 
 		return d.Str(), nil
 	}
 	err = h.s.within(ctx, h.readOnly, func() error {
-		b, err := types.AppendTextUntil(nil, t, d, h.s.statementEnv(ctx), func() bool { return ctx.Err() != nil })
+		env := h.s.statementEnv(ctx)
+		b, err := types.AppendTextUntil(nil, t, d, env, func() bool { return ctx.Err() != nil })
 		text = string(b)
-		return err
+		return cmp.Or(err, env.PrintError())
 	})
 	return text, err
 }

@@ -37,6 +37,9 @@ func (h *plSession) Prepare(ctx context.Context, st *parser.Statement, vars plpg
 		return out, nil
 	}
 	out.info.Writes = len(p.plan.Written) > 0
+	if p.plan.Kind == plan.Call {
+		out.info.Writes, out.info.Outputs = true, callOutputs(p.plan, st.Node.GetCallStmt().Funccall)
+	}
 	if e := p.plan.Scalar(); e != nil {
 		out.info.Simple = true
 		if !p.plan.Frozen && plan.IsPure(e) {
@@ -81,6 +84,10 @@ func (st *plStatement) Stale(ctx context.Context) (bool, error) {
 // Run implements plpgsql.Statement.
 func (st *plStatement) Run(ctx context.Context, vars plpgsql.Variables, limit int64, each func([]types.Datum) error) (n int64, err error) {
 	s, p := st.s, st.p
+	if s.nest.unused && p.st.Node.GetVariableSetStmt() != nil {
+		return 0, s.setBeforeUse(ctx, p.cmd)
+	}
+	s.nest.unused = false
 	r := nestedRun{vars: vars, readOnly: st.readOnly, limit: limit}
 	if checked := false; each != nil {
 		r.row = func(row []types.Datum) error {
@@ -100,6 +107,17 @@ func (st *plStatement) Run(ctx context.Context, vars plpgsql.Variables, limit in
 	return n, err
 }
 
+// setBeforeUse runs SET in a transaction that a routine has just begun. SET TRANSACTION may replace that.
+func (s *Session) setBeforeUse(ctx context.Context, set *command) error {
+	s.tx.statements = 0
+	s.nest.depth++
+	_, err := set.run(ctx, nil)
+	s.nest.depth--
+	s.kvTxn().Step()
+	s.tx.statements = 1
+	return err
+}
+
 // Open implements plpgsql.Statement.
 func (st *plStatement) Open(ctx context.Context, vars plpgsql.Variables, name string, scroll plpgsql.Scroll) (string, error) {
 	s := st.s
@@ -113,6 +131,7 @@ func (st *plStatement) Open(ctx context.Context, vars plpgsql.Variables, name st
 	if s.cursors[name] != nil {
 		return "", pgerror.New(pgerrcode.DuplicateCursor, "cursor \"%s\" already in use", name)
 	}
+	s.nest.unused = false
 	s.pl.opened++
 	for n := s.pl.opened; name == "" || s.cursors[name] != nil; n++ {
 		name = fmt.Sprintf("<unnamed portal %d>", n)

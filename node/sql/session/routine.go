@@ -105,11 +105,11 @@ func (fs functions) CallRoutine(ec *builtins.EvalContext, call *builtins.Routine
 }
 
 // compile prepares a routine's body for calls of one shape.
-func (s *Session) compile(_ context.Context, f *catalog.Function, call *builtins.RoutineCall) (body, error) {
+func (s *Session) compile(ctx context.Context, f *catalog.Function, call *builtins.RoutineCall) (body, error) {
 	if f.Language == catalog.LanguageSQL {
 		return s.compileSQL(f, call)
 	}
-	return nil, pgerror.New(pgerrcode.FeatureNotSupported, "language %q is not supported", f.Language)
+	return s.compilePL(ctx, f, call)
 }
 
 // nonVolatile reports whether a routine's statements use the caller's snapshot, and may not write.

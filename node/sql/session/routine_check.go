@@ -42,13 +42,12 @@ func (c routineChecks) CheckBody(ctx context.Context, f *catalog.Function) error
 	}
 	caller := *f
 	caller.SecurityDefiner = false
-	err := c.s.asRoutine(ctx, &caller, func() error {
+	return c.s.asRoutine(ctx, &caller, func() error {
 		if f.Language == catalog.LanguageSQL {
-			return c.checkSQL(ctx, f)
+			return pgerror.Amend(c.checkSQL(ctx, f), func(e *pgerror.Error) { c.locate(e, f.Body) })
 		}
-		return nil
+		return c.checkPL(ctx, f)
 	})
-	return pgerror.Amend(err, func(e *pgerror.Error) { c.locate(e, f.Body) })
 }
 
 // locate moves the position of an error from a body to the client's statement, if the body is in there as it is.

@@ -107,7 +107,7 @@ func errNeedsBlock(command string) error {
 }
 
 func (s *Session) warnOutsideBlock(command string) {
-	if !s.inBlock() && s.nest.depth == 0 {
+	if !s.inBlock() {
 		s.warn(pgerrcode.NoActiveSQLTransaction, command+" can only be used in transaction blocks")
 	}
 }
@@ -333,7 +333,7 @@ func (s *Session) needExplicit(command string) error {
 
 // needBlock refuses what makes sense in a block only.
 func (s *Session) needBlock(command string) error {
-	if !s.inBlock() && s.nest.depth == 0 {
+	if !s.inBlock() {
 		return errNeedsBlock(command)
 	}
 	return nil
