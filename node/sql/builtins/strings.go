@@ -148,6 +148,10 @@ func castText(oid types.OID, d types.Datum, ctx *EvalContext) string {
 		return "false"
 	case oid == types.OIDBPChar:
 		return strings.TrimRight(d.Str(), " ")
+	case oid == types.OIDInet:
+		return types.Text(types.OIDCIDR, d, nil) // always with the mask
+	case oid == types.OIDXML:
+		return d.Str()
 	}
 	return outText(oid, d, ctx)
 }

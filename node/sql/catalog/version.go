@@ -38,6 +38,8 @@ var newTypes = []types.OID{types.OIDCIText, types.OIDCITextArray, types.OIDJSONP
 
 func (t *Table) needsVersion() string {
 	switch {
+	case slices.ContainsFunc(t.Columns, func(c Column) bool { return slices.Contains(newScalars, c.Type.OID) }):
+		return "a column of a network type or of type xml"
 	case t.Materialized != nil:
 		return "a materialized view"
 	case len(t.ReferencedBy) > 0, slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Kind == ForeignKeyConstraint }):
@@ -64,6 +66,10 @@ func (t *Table) needsVersion() string {
 	}
 	return ""
 }
+
+// newScalars are types of PostgreSQL itself whose values older binaries can't read.
+var newScalars = []types.OID{types.OIDInet, types.OIDInetArray, types.OIDCIDR, types.OIDCIDRArray, types.OIDMacaddr,
+	types.OIDMacaddrArray, types.OIDMacaddr8, types.OIDMacaddr8Array, types.OIDXML, types.OIDXMLArray}
 
 // RequireVersion refuses a feature, with 55000, until clusterversion.SQLObjects is active. An empty
 // feature is never refused.

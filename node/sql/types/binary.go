@@ -47,8 +47,8 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		}
 		return be.AppendUint64(dst, d.bits), nil
 	case KindString:
-		if oid == OIDInet {
-			return appendInetBinary(dst, d)
+		if oid == OIDXML {
+			return appendXML(dst, d.Str()), nil
 		}
 		if oid == OIDJSONPath {
 			dst = append(dst, jsonPathVersion)
@@ -63,6 +63,9 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		if oid.IsEnum() {
 			dst = appendEnum(dst, oid, d, env)
 			return dst, env.PrintError()
+		}
+		if isNetwork(oid) {
+			return appendNetworkBinary(dst, oid, d), nil
 		}
 		return append(dst, d.Bytes()...), nil
 	case KindUUID:
@@ -270,6 +273,8 @@ func parseOtherBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) 
 			return Null, errBinary(oid)
 		}
 		return NewInt(int64(be.Uint64(b))), nil
+	case isNetwork(oid):
+		return parseNetworkBinary(oid, b)
 	case oid == OIDVoid:
 		return NewString(""), nil
 	}

@@ -3,8 +3,8 @@ package types
 import "unsafe"
 
 // KindOf returns how values of a type are held; KindNull for pseudo-types without values and
-// types that are not supported. Types that PostgreSQL has and Atoll does not yet (xml, inet,
-// money, bit, ranges, geometry) have no kind: a column can't be of such a type.
+// types that are not supported. Types that PostgreSQL has and Atoll does not yet
+// (money, bit, ranges, geometry) have no kind: a column can't be of such a type.
 func KindOf(oid OID) Kind {
 	switch oid {
 	case OIDBool:
@@ -23,6 +23,10 @@ func KindOf(oid OID) Kind {
 		return KindTime
 	case OIDBytea, OIDTSVector, OIDTSQuery:
 		return KindBytes
+	case OIDInet, OIDCIDR, OIDMacaddr, OIDMacaddr8:
+		return KindBytes
+	case OIDXML:
+		return KindString
 	case OIDUUID:
 		return KindUUID
 	case OIDNumeric:

@@ -47,6 +47,9 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 		}
 		return pgtime.AppendTime(dst, d.Int())
 	case KindString, KindJSON:
+		if oid == OIDXML {
+			return appendXML(dst, d.Str())
+		}
 		return append(dst, d.Str()...)
 	case KindBytes:
 		if IsTextSearch(oid) {
@@ -54,6 +57,9 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 		}
 		if oid.IsEnum() {
 			return appendEnum(dst, oid, d, env)
+		}
+		if isNetwork(oid) {
+			return appendNetwork(dst, oid, d)
 		}
 		return AppendBytea(dst, d.Bytes(), env.orDefault().ByteaEscape)
 	case KindUUID:
@@ -75,7 +81,7 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 
 // Text is AppendText as a string.
 func Text(oid OID, d Datum, env *Env) string {
-	if d.kind == KindString || d.kind == KindJSON {
+	if d.kind == KindString && oid != OIDXML || d.kind == KindJSON {
 		return d.Str()
 	}
 	return string(AppendText(nil, oid, d, env))
@@ -97,7 +103,7 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 	case OIDFloat8:
 		v, err := ParseFloat(s, 64)
 		return NewFloat(v), err
-	case OIDText, OIDVarChar, OIDBPChar, OIDUnknown, OIDName, OIDChar, OIDCString, OIDRefCursor, OIDPgNodeTree, OIDXML, OIDCIText:
+	case OIDText, OIDVarChar, OIDBPChar, OIDUnknown, OIDName, OIDChar, OIDCString, OIDRefCursor, OIDPgNodeTree, OIDCIText:
 		if err := ValidateText(s); err != nil {
 			return Null, err
 		}
@@ -149,6 +155,13 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 			return Null, err
 		}
 		return NewInterval(v), nil
+	case OIDXML:
+		if err := ValidateText(s); err != nil {
+			return Null, err
+		}
+		return NewString(s), checkXML(s, env.orDefault().Stop)
+	case OIDInet, OIDCIDR, OIDMacaddr, OIDMacaddr8:
+		return parseNetwork(oid, s)
 	case OIDVoid:
 		return NewString(""), nil
 	case OIDInt2Vector, OIDOIDVector:

@@ -229,6 +229,12 @@ func cmpFamily(t types.OID) types.OID {
 		return 'u'
 	case types.OIDBytea:
 		return 'B'
+	case types.OIDInet, types.OIDCIDR:
+		return 'N'
+	case types.OIDMacaddr:
+		return 'm'
+	case types.OIDMacaddr8:
+		return 'M'
 	case types.OIDInterval:
 		return 'I'
 	case types.OIDJSONB:
