@@ -240,6 +240,11 @@ func (p *dropping) forgetReferrer(ctx context.Context, table, key catalog.ID) er
 	if !ok {
 		return err
 	}
+	if p.altered != nil && p.targets[0].Sub == key {
+		if err := p.x.noPendingChecks(ctx, t, "ALTER TABLE"); err != nil {
+			return err
+		}
+	}
 	forget(t)
 	return cat.Write(ctx, t)
 }
