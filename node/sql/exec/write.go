@@ -78,6 +78,9 @@ func (t *tableWriter) check(rt *runtime, row []types.Datum) error {
 		if err != nil {
 			return err
 		}
+		if c.View && !v.Bool() {
+			return t.failing(rt, row, pgerror.New(pgerrcode.WithCheckOptionViolation, "new row violates check option for view \"%s\"", c.Name))
+		}
 		if !v.IsNull() && !v.Bool() {
 			e := pgerror.New(pgerrcode.CheckViolation, "new row for relation \"%s\" violates check constraint \"%s\"", t.w.Table.Name, c.Name)
 			e.Table, e.Constraint = t.w.Table.Name, c.Name

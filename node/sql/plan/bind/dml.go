@@ -21,21 +21,22 @@ func (b *Binder) target(v *ast.RangeVar, verb string, right catalog.Privilege) (
 	if err != nil {
 		return nil, err
 	}
-	if rel.Table == nil {
-		what := "view"
-		switch {
-		case rel.Sequence != nil:
-			return nil, b.errorf(-1, pgerrcode.WrongObjectType, "cannot change sequence \"%s\"", v.Relname)
-		case rel.Virtual != nil:
-			return nil, b.errorf(-1, pgerrcode.InsufficientPrivilege, "permission denied for %s %s", "table", v.Relname)
+	b.views.written = nil
+	switch {
+	case rel.Sequence != nil:
+		return nil, b.errorf(-1, pgerrcode.WrongObjectType, "cannot change sequence \"%s\"", v.Relname)
+	case rel.Virtual != nil:
+		return nil, b.errorf(-1, pgerrcode.InsufficientPrivilege, "permission denied for %s %s", "table", v.Relname)
+	case rel.View != nil:
+		if rel, err = b.writeThrough(rel, verb); err != nil {
+			return nil, err
 		}
-		return nil, b.errorf(-1, pgerrcode.FeatureNotSupported, "cannot %s %s \"%s\"", verb, what, v.Relname)
 	}
 	if rel.Table.Materialized != nil {
 		return nil, b.errorf(-1, pgerrcode.WrongObjectType, "cannot change materialized view \"%s\"", v.Relname)
 	}
 	b.Result.Written[rel.Table.ID] = rel.Table
-	b.needs(rel.Table, right)
+	b.needsTarget(rel.Table, right)
 	return rel, nil
 }
 
@@ -69,9 +70,15 @@ func targetItem(v *ast.RangeVar, rel *Relation, attrs []*catalog.Column, cols []
 }
 
 // column of the target by name.
-func (b *Binder) targetColumn(t *catalog.Table, attrs []*catalog.Column, rt *ast.ResTarget) (int, error) {
+func (b *Binder) targetColumn(t *catalog.Table, attrs []*catalog.Column, rt *ast.ResTarget) (_ int, err error) {
+	name := rt.Name
+	if w := b.views.written; w != nil {
+		if name, err = b.tableName(w, name, rt.Location); err != nil {
+			return 0, err
+		}
+	}
 	for i, a := range attrs {
-		if a.Name == rt.Name && !a.Hidden && a.State.Readable() {
+		if a.Name == name && !a.Hidden && a.State.Readable() {
 			if len(rt.Indirection) > 0 {
 				return 0, b.unsupported(rt.Location, "assigning to a part of a column")
 			}
@@ -117,6 +124,9 @@ func (b *Binder) insert(s *ast.InsertStmt, outer *scope) (logical.Node, error) {
 	}
 	if len(s.ReturningList) > 0 {
 		it := targetItem(s.Relation, rel, n.Attrs, n.Row)
+		if _, err := b.showAsView(it); err != nil {
+			return nil, err
+		}
 		if n.Returning, err = b.returning(s.ReturningList, &scope{parent: outer, items: []*nsItem{it}}); err != nil {
 			return nil, err
 		}
@@ -126,6 +136,9 @@ func (b *Binder) insert(s *ast.InsertStmt, outer *scope) (logical.Node, error) {
 
 // insertColumns returns the positions in attrs that the statement gives values for.
 func (b *Binder) insertColumns(t *catalog.Table, attrs []*catalog.Column, list []*ast.Node) ([]int, error) {
+	if w := b.views.written; w != nil && len(list) == 0 {
+		return w.firstColumns(attrs), nil
+	}
 	var out []int
 	if len(list) == 0 {
 		for i, a := range attrs {
@@ -168,6 +181,9 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 	}
 	count := func(n int, loc func(i int) int32) error {
 		if n > len(cols) {
+			if err := b.views.written.noMoreColumns(len(cols)); err != nil && !explicitCols {
+				return err
+			}
 			return b.errorf(loc(len(cols)), pgerrcode.SyntaxError, "INSERT has more expressions than target columns")
 		}
 		if n < len(cols) && explicitCols {
@@ -327,7 +343,8 @@ func (b *Binder) checks(t *catalog.Table, attrs []*catalog.Column, row []logical
 		}
 		out = append(out, logical.Check{Name: c.Name, Cond: e})
 	}
-	return out, nil
+	ofViews, err := b.viewChecks(attrs, row)
+	return append(out, ofViews...), err
 }
 
 func (b *Binder) returning(list []*ast.Node, sc *scope) (*logical.Returning, error) {
@@ -361,12 +378,15 @@ func (b *Binder) conflict(c *ast.OnConflictClause, rel *Relation, n *logical.Ins
 	t := rel.Table
 	out := &logical.Conflict{Update: c.Action == ast.OnConflictAction_ONCONFLICT_UPDATE}
 	if c.Infer != nil {
-		b.needs(t, catalog.PrivSelect) // it reads the index's columns
+		b.needsTarget(t, catalog.PrivSelect) // it reads the index's columns
 	}
 	if out.Update {
-		b.needs(t, catalog.PrivUpdate)
+		b.needsTarget(t, catalog.PrivUpdate)
 	}
-	var err error
+	c, err := b.tableInference(c)
+	if err != nil {
+		return nil, err
+	}
 	if out.Arbiters, err = b.arbiters(c, n, v); err != nil {
 		return nil, err
 	}
@@ -385,6 +405,11 @@ func (b *Binder) conflict(c *ast.OnConflictClause, rel *Relation, n *logical.Ins
 	excluded := rowItem("excluded", "excluded", t, n.Attrs, out.Excluded)
 	excluded.relation = nil // the statement's own values: reading them takes no right
 	sc := &scope{items: []*nsItem{target, excluded}}
+	for _, it := range sc.items {
+		if _, err := b.showAsView(it); err != nil {
+			return nil, err
+		}
+	}
 	// A plain name in WHERE or SET means the target... only if excluded has no such column,
 	// which it always has: PostgreSQL calls it ambiguous, too.
 	if out.Set, err = b.setList(c.TargetList, t, n.Attrs, sc); err != nil {
@@ -447,7 +472,11 @@ func (b *Binder) changed(rel *Relation, v *ast.RangeVar, from []*ast.Node, where
 	it := targetItem(v, rel, scan.Attrs, scan.Columns)
 	it.scan = scan
 	sc := &scope{parent: outer, items: []*nsItem{it}}
-	var node logical.Node = scan
+	shown, err := b.showAsView(it)
+	if err != nil {
+		return nil, nil, nil, err
+	}
+	node := b.visibleRows(scan, shown)
 	if len(from) > 0 {
 		other := &scope{parent: outer}
 		src, err := b.from(from, outer, other)
@@ -457,7 +486,7 @@ func (b *Binder) changed(rel *Relation, v *ast.RangeVar, from []*ast.Node, where
 		if err := b.addItems(sc, other.items); err != nil {
 			return nil, nil, nil, err
 		}
-		node = joinNode(logical.Inner, scan, src)
+		node = joinNode(logical.Inner, node, src)
 	}
 	if where != nil {
 		if where.GetCurrentOfExpr() != nil {
@@ -467,7 +496,7 @@ func (b *Binder) changed(rel *Relation, v *ast.RangeVar, from []*ast.Node, where
 		if err != nil {
 			return nil, nil, nil, err
 		}
-		node = &logical.Filter{In: node, Preds: expr.Conjuncts(e)}
+		node = &logical.Filter{In: node, Preds: expr.Conjuncts(b.behindBarriers(e, shown, 0))}
 	}
 	node = &logical.LockRows{In: node, Scans: []*logical.Scan{scan}, Lock: []logical.Lock{{Strength: lock}}}
 	return scan, node, sc, nil
@@ -500,6 +529,9 @@ func (b *Binder) update(s *ast.UpdateStmt, outer *scope) (logical.Node, error) {
 	}
 	if len(s.ReturningList) > 0 {
 		items := append([]*nsItem{targetItem(s.Relation, rel, n.Attrs, n.Row)}, sc.items[1:]...)
+		if _, err := b.showAsView(items[0]); err != nil {
+			return nil, err
+		}
 		if n.Returning, err = b.returning(s.ReturningList, &scope{parent: outer, items: items}); err != nil {
 			return nil, err
 		}

@@ -36,7 +36,8 @@ func (b *Binder) callee(n *ast.FuncCall) (out callee, err error) {
 	}
 	parts = parts[len(parts)-3:]
 	out.builtIn = parts[1] == "" || catalog.IsVirtualSchema(parts[1])
-	if r, ok := b.opts.Catalog.(Routines); ok {
+	// In a view, each function of a user has a pinned name. No later one takes the place of a built-in one.
+	if r, ok := b.opts.Catalog.(Routines); ok && !(b.views.stored && out.builtIn) {
 		out.Overloads, err = r.Overloads(b.ctx, parts[0], parts[1], parts[2])
 	}
 	return out, b.at(err, n.Location)

@@ -27,7 +27,9 @@ type nsItem struct {
 	scan     *logical.Scan
 	virtual  catalog.ID // the OID of a virtual table
 	// whole, if set, is what the whole row has in place of cols: see keepWholeRow.
-	whole []logical.Column
+	whole []nsCol
+	// viewed is the table below the view that the statement writes: see showAsView.
+	viewed *catalog.Table
 	// function: the only column of a function's item is what the alias as a value means.
 	function bool
 	// hidden items can't be named at all: a FROM item before LATERAL applies.
@@ -43,6 +45,8 @@ type nsCol struct {
 	// merged columns are not found by their plain name: the USING column stands for them.
 	merged bool
 	hidden bool // not part of *: rowid and the like
+	// value is set for a column of the view that the statement writes.
+	value expr.Expr
 }
 
 // columns are those of the query itself, without the outer ones.
@@ -81,10 +85,21 @@ func (b *Binder) ref(it *nsItem, c *nsCol, loc int32) *expr.Col {
 	return r
 }
 
+// value is ref for an item that may be the view that the statement writes.
+func (b *Binder) value(it *nsItem, c *nsCol, loc int32) expr.Expr {
+	if it.viewed != nil {
+		b.needsTarget(it.viewed, catalog.PrivSelect)
+	}
+	if c.value != nil {
+		return c.value
+	}
+	return b.ref(it, c, loc)
+}
+
 // column finds a column by its plain name, in this query level and then outwards.
 func (b *Binder) column(s *scope, name string, loc int32) (expr.Expr, error) {
 	for lv := s; lv != nil; lv = lv.parent {
-		var found *expr.Col
+		var found expr.Expr
 		for _, it := range lv.items {
 			for i := range it.cols {
 				c := &it.cols[i]
@@ -98,7 +113,7 @@ func (b *Binder) column(s *scope, name string, loc int32) (expr.Expr, error) {
 				if found != nil {
 					return nil, b.errorf(loc, pgerrcode.AmbiguousColumn, "column reference \"%s\" is ambiguous", name)
 				}
-				found = b.ref(it, c, loc)
+				found = b.value(it, c, loc)
 				b.noteRef(s, it, loc, true)
 			}
 		}
@@ -186,13 +201,13 @@ func (b *Binder) columnRef(s *scope, parts []string, loc int32) (expr.Expr, erro
 			}
 			return nil, b.missingFrom(s, alias, loc)
 		}
-		var found *expr.Col
+		var found expr.Expr
 		for i := range it.cols {
 			if c := &it.cols[i]; c.Name == name && !c.hidden {
 				if found != nil {
 					return nil, b.errorf(loc, pgerrcode.AmbiguousColumn, "column reference \"%s\" is ambiguous", name)
 				}
-				found = b.ref(it, c, loc)
+				found = b.value(it, c, loc)
 			}
 		}
 		if found == nil {
@@ -226,11 +241,14 @@ func (b *Binder) systemColumn(it *nsItem, name string) expr.Expr {
 func (b *Binder) wholeRow(it *nsItem) expr.Expr {
 	r := &expr.Row{}
 	for _, c := range it.whole {
-		r.Args, r.Names = append(r.Args, c.Ref()), append(r.Names, c.Name)
+		if c.value == nil {
+			c.value = c.Ref()
+		}
+		r.Args, r.Names = append(r.Args, c.value), append(r.Names, c.Name)
 	}
 	for i := range it.cols {
 		if c := &it.cols[i]; !c.hidden && it.whole == nil {
-			r.Args = append(r.Args, b.ref(it, c, -1))
+			r.Args = append(r.Args, b.value(it, c, -1))
 			r.Names = append(r.Names, c.Name)
 		}
 	}

@@ -121,7 +121,7 @@ func (b *Binder) star(x *exprCtx, n *ast.Node) ([]target, bool, error) {
 			any = true
 			for i := range it.cols {
 				if c := &it.cols[i]; !c.merged && !c.hidden {
-					out = append(out, target{name: c.Name, e: b.ref(it, c, cr.Location), loc: cr.Location})
+					out = append(out, target{name: c.Name, e: b.value(it, c, cr.Location), loc: cr.Location})
 				}
 			}
 		}
@@ -145,7 +145,7 @@ func (b *Binder) star(x *exprCtx, n *ast.Node) ([]target, bool, error) {
 	}
 	for i := range it.cols {
 		if c := &it.cols[i]; !c.hidden {
-			out = append(out, target{name: c.Name, e: b.ref(it, c, cr.Location), loc: cr.Location})
+			out = append(out, target{name: c.Name, e: b.value(it, c, cr.Location), loc: cr.Location})
 		}
 	}
 	return out, true, nil

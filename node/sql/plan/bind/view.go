@@ -25,6 +25,7 @@ type viewState struct {
 	as       catalog.ID
 	open     []catalog.ID // the views that are being expanded
 	expanded int
+	written  *writtenView // nil if the INSERT, UPDATE or DELETE at hand names a table
 }
 
 // maxExpansions bounds how often one statement expands views. Views that each join the one before with itself double
@@ -42,7 +43,7 @@ func actingFor(v *catalog.View) catalog.ID {
 // inView calls f with a view's query, where the names of the statement around it mean nothing.
 func (b *Binder) inView(v *catalog.View, f func(*ast.SelectStmt) error) error {
 	if slices.Contains(b.views.open, v.ID) {
-		return pgerror.New(pgerrcode.InvalidObjectDefinition, "infinite recursion detected in rules for relation \"%s\"", v.Name)
+		return recursiveView(v)
 	}
 	if b.views.expanded++; b.views.expanded > maxExpansions {
 		return pgerror.New(pgerrcode.StatementTooComplex, "the statement uses views more than %d times, counting views within views", maxExpansions)
@@ -64,6 +65,10 @@ func (b *Binder) inView(v *catalog.View, f func(*ast.SelectStmt) error) error {
 		pe.Position = 0
 	}
 	return err
+}
+
+func recursiveView(v *catalog.View) error {
+	return pgerror.New(pgerrcode.InvalidObjectDefinition, "infinite recursion detected in rules for relation \"%s\"", v.Name)
 }
 
 // viewScan reads a view.
@@ -121,7 +126,13 @@ func (b *Binder) pinnedItem(v *ast.RangeVar, rel *Relation) (logical.Node, []*ns
 	if err != nil {
 		return nil, nil, err
 	}
-	it, list := items[0], names(v.Alias.GetColnames())
+	items[0].nameByID(v.Alias)
+	return node, items, nil
+}
+
+// nameByID gives a relation's columns the names that an alias in a stored query lists, and hides the newer ones.
+func (it *nsItem) nameByID(alias *ast.Alias) {
+	list := names(alias.GetColnames())
 	it.keepWholeRow()
 	for i := range it.cols {
 		if c := &it.cols[i]; c.number(i) > len(list) {
@@ -130,7 +141,6 @@ func (b *Binder) pinnedItem(v *ast.RangeVar, rel *Relation) (logical.Node, []*ns
 			c.Name = list[c.number(i)-1]
 		}
 	}
-	return node, items, nil
 }
 
 // number is the ID of a relation's column at position i. Those of a sequence have none of their own.
@@ -148,7 +158,7 @@ func (it *nsItem) keepWholeRow() {
 	}
 	for _, c := range it.cols {
 		if !c.hidden {
-			it.whole = append(it.whole, c.Column)
+			it.whole = append(it.whole, c)
 		}
 	}
 }

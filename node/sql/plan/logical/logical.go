@@ -407,6 +407,7 @@ func (n *Insert) Inputs() []Node { return []Node{n.In} }
 // Check is a bound check constraint over the row's columns.
 type Check struct {
 	Name string
+	View bool // it is the CHECK OPTION of the view of that name
 	Cond expr.Expr
 }
 

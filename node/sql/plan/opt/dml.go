@@ -24,7 +24,7 @@ func (b *builder) checks(l []logical.Check, at layout) ([]logical.Check, error) 
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, logical.Check{Name: c.Name, Cond: e})
+		out = append(out, logical.Check{Name: c.Name, View: c.View, Cond: e})
 	}
 	return out, nil
 }
