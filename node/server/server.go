@@ -142,6 +142,7 @@ func (s *Server) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.watchReadiness(ctx, n) })
 	wg.Go(func() { l.rules.run(ctx) })
+	wg.Go(func() { l.engine.SweepTemp(ctx) })
 	serve := make(chan error, 1)
 	go func() { serve <- l.pg.Serve(listener) }()
 	select {

@@ -64,6 +64,7 @@ type Identity struct {
 	ServerAddr, ClientAddr string
 	Started                time.Time // of the session
 	ServerStarted          time.Time
+	TempSchema             types.OID // 0: the session has none
 }
 
 // Session is what functions ask of the session.

@@ -205,9 +205,9 @@ func miscFuncs(r *registry) {
 	}, "PG_char_to_encoding")
 	r.fn(func(*EvalContext, []types.Datum) (types.Datum, error) { return str("UTF8") }, "pg_client_encoding", "getdatabaseencoding")
 	no := func(*EvalContext, []types.Datum) (types.Datum, error) { return types.NewBool(false), nil }
-	r.fn(no, "pg_is_in_recovery", "pg_jit_available", "pg_is_other_temp_schema")
+	r.fn(no, "pg_is_in_recovery", "pg_jit_available")
 	r.fn(func(*EvalContext, []types.Datum) (types.Datum, error) { return types.NewBool(true), nil }, "pg_relation_is_publishable")
-	r.fn(func(*EvalContext, []types.Datum) (types.Datum, error) { return types.NewInt(0), nil }, "pg_my_temp_schema")
+	tempFuncs(r)
 	r.bind(func(args []types.OID, _ types.OID) Eval {
 		return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 			b, err := types.AppendBinary(nil, args[0], a[0], ctx.env())

@@ -82,6 +82,7 @@ func descriptorFields(d Descriptor, c *wire.Codec) {
 	wire.Message(c, 1, d.Head().headerFields)
 	switch d := d.(type) {
 	case *Schema:
+		wire.Optional(c, 44, &d.Session, (*SchemaLock).fields)
 	case *Database:
 		d.fields(c)
 	case *Table:
@@ -158,6 +159,7 @@ func (t *Table) fields(c *wire.Codec) {
 	wire.Packed(c, 10, &t.Garbage)
 	wire.List(c, 20, &t.ReferencedBy, wire.NoLimit, (*Referrer).fields)
 	wire.Optional(c, 44, &t.Materialized, (*Materialized).fields)
+	wire.Bool(c, 45, &t.EmptiedAtCommit)
 }
 
 func (col *Column) fields(c *wire.Codec) {

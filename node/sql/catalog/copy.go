@@ -20,7 +20,14 @@ func (d *Database) Copy() Descriptor {
 }
 
 // Copy implements Descriptor.
-func (d *Schema) Copy() Descriptor { return &Schema{Header: d.Header.copy()} }
+func (d *Schema) Copy() Descriptor {
+	c := &Schema{Header: d.Header.copy()}
+	if d.Session != nil {
+		session := *d.Session
+		c.Session = &session
+	}
+	return c
+}
 
 // Copy implements Descriptor.
 func (d *Sequence) Copy() Descriptor {
@@ -54,7 +61,7 @@ func (t *Table) Clone() *Table {
 		Options: slices.Clone(t.Options), Garbage: slices.Clone(t.Garbage),
 	}
 	c.ReferencedBy = copyReferrers(t.ReferencedBy)
-	c.Materialized = t.Materialized.copy()
+	c.Materialized, c.EmptiedAtCommit = t.Materialized.copy(), t.EmptiedAtCommit
 	for i := range t.Indexes {
 		c.Indexes = append(c.Indexes, t.Indexes[i].copy())
 	}

@@ -200,7 +200,11 @@ type Database struct {
 }
 
 // Schema is a schema of one database.
-type Schema struct{ Header }
+type Schema struct {
+	Header
+	// Session says whose temporary schema it is; nil for others.
+	Session *SchemaLock
+}
 
 // Persistence is pg_class.relpersistence.
 type Persistence byte
@@ -234,6 +238,8 @@ type Table struct {
 	ReferencedBy []Referrer
 	// Materialized is set for a materialized view.
 	Materialized *Materialized
+	// EmptiedAtCommit is ON COMMIT DELETE ROWS.
+	EmptiedAtCommit bool
 
 	memo sync.Map
 }

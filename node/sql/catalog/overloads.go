@@ -61,7 +61,7 @@ func (c *Collection) overloads(ctx context.Context, p Path, schema, name string)
 		return out, err
 	}
 	if schema != "" {
-		out.Functions, err = c.functionsIn(ctx, p, schema, name, true)
+		out.Functions, err = c.functionsIn(ctx, p, p.RealSchema(schema), name, true)
 		return out, err
 	}
 	for _, s := range p.Schemas(true) {

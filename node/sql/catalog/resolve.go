@@ -22,6 +22,8 @@ type Path struct {
 	Usable func(ctx context.Context, schema ID) (bool, error)
 	// Searched, if set, notes the schemas that relations are looked for in.
 	Searched *Searched
+	// Temp is the session's temporary schema; nil: there can be none.
+	Temp *Temp
 }
 
 func (p Path) usable(ctx context.Context, schema ID) (bool, error) {
@@ -122,6 +124,9 @@ func (c *Collection) ResolveSchema(ctx context.Context, db ID, name string) (ID,
 // are passed over.
 func (c *Collection) SearchedSchema(ctx context.Context, p Path, name string) (ID, bool, error) {
 	id, ok, err := c.ResolveSchema(ctx, p.Database, name)
+	if err == nil && !ok {
+		err = c.checkTemp(p, name)
+	}
 	usable := false
 	if err == nil && ok {
 		usable, err = p.usable(ctx, id)
@@ -137,6 +142,9 @@ func (c *Collection) SearchedSchema(ctx context.Context, p Path, name string) (I
 // use (42501).
 func (c *Collection) ResolveRelation(ctx context.Context, p Path, schema, name string) (*Relation, error) {
 	return searchSchemas(ctx, c, p, schema, func(id ID, schemaName string) (*Relation, error) {
+		if IsTempSchema(schemaName) && !p.IsTemp(id) {
+			return nil, pgerror.New(pgerrcode.FeatureNotSupported, "cannot access temporary tables of other sessions")
+		}
 		return c.relationIn(ctx, p.Database, id, schemaName, name)
 	})
 }
@@ -193,7 +201,7 @@ func (c *Collection) peekName(ctx context.Context, n Name) (Entry, bool, error) 
 
 // searchSchemas calls find for the named schema, or else for each schema of the path until it has a result.
 func searchSchemas[T any](ctx context.Context, c *Collection, p Path, schema string, find func(id ID, name string) (*T, error)) (*T, error) {
-	if schema != "" {
+	if schema = p.RealSchema(schema); schema != "" {
 		id, ok, err := c.ResolveSchema(ctx, p.Database, schema)
 		if err != nil {
 			return nil, err
@@ -210,7 +218,7 @@ func searchSchemas[T any](ctx context.Context, c *Collection, p Path, schema str
 		p.Searched.note(schema, id, true, true)
 		return find(id, schema)
 	}
-	for _, s := range p.Schemas(true) {
+	for _, s := range p.RelationSchemas(true) {
 		id, ok, err := c.SearchedSchema(ctx, p, s)
 		if err != nil {
 			return nil, err

@@ -16,7 +16,12 @@ import (
 // foreign key, and drop the key when it changes the table (SAFETY S30).
 func NeedsVersion(d Descriptor) string {
 	switch d := d.(type) {
-	case *Database, *Schema, *Sequence:
+	case *Schema:
+		if d.Session != nil {
+			return "a temporary object"
+		}
+		return ""
+	case *Database, *Sequence:
 		return ""
 	case *Role:
 		if len(d.InDatabases) > 0 {

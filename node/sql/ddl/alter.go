@@ -290,11 +290,13 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 		return err
 	case ast.AlterTableType_AT_SetRelOptions, ast.AlterTableType_AT_ResetRelOptions:
 		return a.relOptions(cmd)
-	case ast.AlterTableType_AT_SetLogged:
-		t.Persistence = catalog.Permanent
-		return nil
-	case ast.AlterTableType_AT_SetUnLogged:
-		t.Persistence = catalog.Unlogged
+	case ast.AlterTableType_AT_SetLogged, ast.AlterTableType_AT_SetUnLogged:
+		if t.Persistence == catalog.Temporary {
+			return pgerror.New(pgerrcode.InvalidTableDefinition, "cannot change logged status of table %q because it is temporary", t.Name)
+		}
+		if t.Persistence = catalog.Permanent; cmd.Subtype == ast.AlterTableType_AT_SetUnLogged {
+			t.Persistence = catalog.Unlogged
+		}
 		return nil
 	case ast.AlterTableType_AT_SetStorage, ast.AlterTableType_AT_SetOptions, ast.AlterTableType_AT_ResetOptions:
 		_, err := a.column(cmd.Name)

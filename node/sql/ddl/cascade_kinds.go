@@ -58,7 +58,7 @@ func (x *Executor) shownName(ctx context.Context, d catalog.Descriptor, name str
 	if err != nil {
 		return "", err
 	}
-	visible := schema == "" || slices.Contains(path.Schemas(true), schema)
+	visible := schema == "" || slices.Contains(path.RelationSchemas(true), schema)
 	if visible && catalog.NameOf(d).Class == catalog.ClassRelation {
 		first, err := cat.IdentifyRelation(ctx, path, "", name)
 		if err != nil {

@@ -245,6 +245,9 @@ func (x *Executor) find(ctx context.Context, schema, name string) (*catalog.Rela
 
 // creationSchema returns where a new object goes and checks that the user may create there.
 func (x *Executor) creationSchema(ctx context.Context, schema string) (catalog.ID, error) {
+	if x.namesTemp(schema) {
+		return x.tempSchema(ctx)
+	}
 	cat := x.Session.Catalog()
 	var id catalog.ID
 	if schema == "" {
@@ -255,8 +258,8 @@ func (x *Executor) creationSchema(ctx context.Context, schema string) (catalog.I
 	} else {
 		var ok bool
 		var err error
-		if schema == "pg_temp" {
-			return 0, pgerror.New(pgerrcode.FeatureNotSupported, "temporary tables are not supported yet")
+		if catalog.IsTempSchema(schema) {
+			return 0, pgerror.New(pgerrcode.InvalidTableDefinition, "cannot create relations in temporary schemas of other sessions")
 		}
 		if id, ok, err = cat.ResolveSchema(ctx, x.Session.Path().Database, schema); err != nil {
 			return 0, err

@@ -170,6 +170,10 @@ func (b *tableBuilder) referencedTable(ctx context.Context, name *ast.RangeVar) 
 	if err := mayRefer(b.t.Persistence, rel.Table.Persistence); err != nil {
 		return nil, err
 	}
+	if rel.Table.EmptiedAtCommit && !b.t.EmptiedAtCommit {
+		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "unsupported ON COMMIT and foreign key combination").
+			WithDetail("Table \"%s\" references \"%s\", but they do not have the same ON COMMIT setting.", b.t.Name, relname)
+	}
 	if err := cat.CheckPrivilege(ctx, x.Session.User().ID, rel.Table, catalog.PrivReferences); err != nil {
 		return nil, err
 	}

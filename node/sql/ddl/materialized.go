@@ -29,6 +29,11 @@ func (x *Executor) CreateMaterialized(ctx context.Context, s *ast.CreateTableAsS
 	if err != nil {
 		return nil, err
 	}
+	if temp, err := x.usesTemp(ctx, v); err != nil {
+		return nil, err
+	} else if temp {
+		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "materialized views must not use temporary tables or views")
+	}
 	return x.createInto(ctx, s, &catalog.Table{Columns: v.Columns, Materialized: &catalog.Materialized{Query: v.Query, Uses: v.Uses, Populated: !s.Into.SkipData}})
 }
 
@@ -55,9 +60,9 @@ func (x *Executor) createInto(ctx context.Context, s *ast.CreateTableAsStmt, t *
 	if i := slices.IndexFunc(t.Columns, func(c catalog.Column) bool { return isSystemColumn(c.Name) }); i >= 0 {
 		return nil, pgerror.New(pgerrcode.DuplicateColumn, "column name %q conflicts with a system column name", t.Columns[i].Name)
 	}
-	t.Header, t.Persistence, t.NextColumn, t.NextStorage = h, catalog.Permanent, catalog.ColumnID(len(t.Columns)+1), 1
-	if into.Rel.Relpersistence == "u" {
-		t.Persistence = catalog.Unlogged
+	t.Header, t.NextColumn, t.NextStorage = h, catalog.ColumnID(len(t.Columns)+1), 1
+	if err := x.setPersistence(t, into.Rel, into.OnCommit); err != nil {
+		return nil, err
 	}
 	if t.Options, err = storageOptions(into.Options); err != nil {
 		return nil, err

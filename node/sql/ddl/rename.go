@@ -267,6 +267,9 @@ func (x *Executor) renameSchema(ctx context.Context, from, to string) error {
 	if err != nil {
 		return err
 	}
+	if catalog.IsTempSchema(from) {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "a temporary schema cannot be renamed")
+	}
 	if catalog.IsVirtualSchema(to) {
 		return duplicate(pgerrcode.DuplicateSchema, "schema", to)
 	}
@@ -362,6 +365,9 @@ func (x *Executor) setSchema(ctx context.Context, s *ast.AlterObjectSchemaStmt) 
 	}
 	if err := checkRelationKind(rel, s.ObjectType); err != nil {
 		return err
+	}
+	if catalog.IsTempSchema(rel.Schema) || x.namesTemp(s.Newschema) {
+		return pgerror.New(pgerrcode.FeatureNotSupported, "cannot move objects into or out of temporary schemas")
 	}
 	id, err := x.creationSchema(ctx, s.Newschema)
 	if err != nil {

@@ -14,15 +14,12 @@ import (
 )
 
 func (x *Executor) createSequence(ctx context.Context, s *ast.CreateSeqStmt) error {
-	if s.Sequence.Relpersistence == "t" {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "temporary sequences are not supported yet")
-	}
-	schema, name, err := x.rangeVar(s.Sequence)
+	_, name, err := x.rangeVar(s.Sequence)
 	if err != nil {
 		return err
 	}
 	name = x.name(name)
-	schemaID, err := x.creationSchema(ctx, schema)
+	schemaID, err := x.relationSchema(ctx, s.Sequence)
 	if err != nil {
 		return x.at(err, s.Sequence.Location)
 	}

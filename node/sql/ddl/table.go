@@ -25,12 +25,12 @@ func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
 	if err := unsupportedTable(s); err != nil {
 		return err
 	}
-	schema, name, err := x.rangeVar(s.Relation)
+	_, name, err := x.rangeVar(s.Relation)
 	if err != nil {
 		return err
 	}
 	name = x.name(name)
-	schemaID, err := x.creationSchema(ctx, schema)
+	schemaID, err := x.relationSchema(ctx, s.Relation)
 	if err != nil {
 		return x.at(err, s.Relation.Location)
 	}
@@ -49,10 +49,10 @@ func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
 	if err != nil {
 		return err
 	}
-	t := &catalog.Table{Persistence: catalog.Permanent, NextColumn: 1, NextStorage: 1}
+	t := &catalog.Table{NextColumn: 1, NextStorage: 1}
 	t.Header = catalog.Header{ID: id, Name: name, Database: db, Schema: schemaID, Owner: x.Session.User().ID}
-	if s.Relation.Relpersistence == "u" {
-		t.Persistence = catalog.Unlogged
+	if err := x.setPersistence(t, s.Relation, s.Oncommit); err != nil {
+		return err
 	}
 	if t.Options, err = storageOptions(s.Options); err != nil {
 		return err
@@ -86,8 +86,6 @@ func (x *Executor) createTable(ctx context.Context, s *ast.CreateStmt) error {
 func unsupportedTable(s *ast.CreateStmt) error {
 	what := ""
 	switch {
-	case s.Relation.Relpersistence == "t":
-		what = "temporary tables are not supported yet"
 	case s.Partspec != nil || s.Partbound != nil:
 		what = "partitioned tables are not supported yet"
 	case len(s.InhRelations) > 0:
@@ -188,51 +186,6 @@ func (b *tableBuilder) column(ctx context.Context, def *ast.ColumnDef) error {
 	b.t.NextColumn++
 	b.t.Columns = append(b.t.Columns, n.col)
 	b.newCols = append(b.newCols, n)
-	return nil
-}
-
-// like copies the columns of another table.
-func (b *tableBuilder) like(ctx context.Context, l *ast.TableLikeClause) error {
-	x := b.x
-	schema, name, err := x.rangeVar(l.Relation)
-	if err != nil {
-		return err
-	}
-	src, err := x.Session.Catalog().ResolveTable(ctx, x.Session.Path(), schema, name, x.Session.Position(l.Relation.Location))
-	if err != nil {
-		return err
-	}
-	if err := x.Session.Catalog().CheckPrivilege(ctx, x.Session.User().ID, src, catalog.PrivSelect); err != nil {
-		return err
-	}
-	const (
-		optDefaults  = 1 << 3 // CREATE_TABLE_LIKE_DEFAULTS in parsenodes.h
-		optGenerated = 1 << 4
-		optIdentity  = 1 << 5
-		optIndexes   = 1 << 6
-		optAll       = 0x7fffffff
-	)
-	if l.Options&(optIndexes|optIdentity) != 0 && l.Options != optAll && l.Options&optIndexes != 0 {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "LIKE INCLUDING INDEXES is not supported yet")
-	}
-	if l.Options == optAll {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "LIKE INCLUDING ALL is not supported yet").
-			WithHint("Use LIKE with INCLUDING DEFAULTS, and create the constraints and indexes with statements of their own.")
-	}
-	for _, c := range src.VisibleColumns() {
-		if b.t.ColumnByName(c.Name) != nil {
-			return pgerror.New(pgerrcode.DuplicateColumn, "column %q specified more than once", c.Name)
-		}
-		n := catalog.Column{ID: b.t.NextColumn, Name: c.Name, Type: c.Type, NotNull: c.NotNull, State: catalog.StatePublic, Collation: c.Collation, StatTarget: -1}
-		if l.Options&optDefaults != 0 {
-			n.Default = c.Default
-		}
-		b.t.NextColumn++
-		b.t.Columns = append(b.t.Columns, n)
-	}
-	if l.Options&optGenerated != 0 {
-		likeGenerated(b.t, src)
-	}
 	return nil
 }
 

@@ -37,8 +37,15 @@ func (x *Executor) createView(ctx context.Context, s *ast.ViewStmt) error {
 	if err := setViewOptions(v, options); err != nil {
 		return err
 	}
+	name := s.View
+	if temp, err := x.usesTemp(ctx, v); err != nil {
+		return err
+	} else if temp && name.Relpersistence != "t" {
+		x.notice(pgerrcode.SuccessfulCompletion, "view %q will be a temporary view", name.Relname)
+		name = &ast.RangeVar{Catalogname: name.Catalogname, Schemaname: name.Schemaname, Relname: name.Relname, Relpersistence: "t", Location: -1}
+	}
 	var taken bool
-	if v.Header, taken, err = x.newRelation(ctx, s.View); err != nil {
+	if v.Header, taken, err = x.newRelation(ctx, name); err != nil {
 		return err
 	}
 	if taken && s.Replace {
@@ -54,15 +61,12 @@ func (x *Executor) createView(ctx context.Context, s *ast.ViewStmt) error {
 // newRelation returns the header of a new relation, and whether another one has its name.
 func (x *Executor) newRelation(ctx context.Context, r *ast.RangeVar) (h catalog.Header, taken bool, err error) {
 	cat := x.Session.Catalog()
-	schema, name, err := x.rangeVar(r)
+	_, name, err := x.rangeVar(r)
 	if err != nil {
 		return h, false, err
 	}
 	h = catalog.Header{Name: x.name(name), Database: x.Session.Path().Database, Owner: x.Session.User().ID}
-	if r.Relpersistence == "t" {
-		schema = "pg_temp"
-	}
-	if h.Schema, err = x.creationSchema(ctx, schema); err != nil {
+	if h.Schema, err = x.relationSchema(ctx, r); err != nil {
 		return h, false, x.at(err, r.Location)
 	}
 	if _, taken, err = cat.Lookup(ctx, catalog.Name{Class: catalog.ClassRelation, Database: h.Database, Schema: h.Schema, Name: h.Name}); err != nil {

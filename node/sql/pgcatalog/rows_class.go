@@ -59,7 +59,7 @@ func pgClass(s *scan) error {
 		}
 	}
 	for _, q := range snap.sequences {
-		if err := s.class(q.ID, q.Name, q.Schema, q.Owner, 'S', 0, 3, "relpages", 1, "reltuples", 1, "relacl", s.acls(snap, q.ACL)); err != nil {
+		if err := s.class(q.ID, q.Name, q.Schema, q.Owner, 'S', 0, 3, "relpersistence", snap.persistence(q.Schema), "relpages", 1, "reltuples", 1, "relacl", s.acls(snap, q.ACL)); err != nil {
 			return err
 		}
 	}

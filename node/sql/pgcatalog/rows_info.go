@@ -54,6 +54,9 @@ func infoTables(s *scan) error {
 	}
 	db := snap.databaseName()
 	emit := func(schema, name, kind string, insertable bool) error {
+		if catalog.IsTempSchema(schema) {
+			kind = "LOCAL TEMPORARY"
+		}
 		if s.skips("table_name", name) {
 			return nil
 		}
@@ -88,8 +91,12 @@ func infoTables(s *scan) error {
 	})
 }
 
-// may reports whether the user may do anything at all with a table.
+// may reports whether the user may do anything at all with a table. Nobody may with another session's.
 func (s *scan) may(d catalog.Descriptor) (bool, error) {
+	snap, err := s.snapshot()
+	if schema := d.Head().Schema; err != nil || snap.persistence(schema) == byte(catalog.Temporary) && !s.q.Path.IsTemp(schema) {
+		return false, err
+	}
 	if s.q.User == 0 {
 		return true, nil
 	}

@@ -67,7 +67,7 @@ func (s *scan) viewClass(snap *snapshot, v *catalog.View) error {
 		options = v.Options
 	}
 	return s.class(v.ID, v.Name, v.Schema, v.Owner, 'v', 0, len(v.Columns), "relhasrules", true, "reltuples", types.NewFloat(-1),
-		"reloptions", options, "relacl", s.acls(snap, v.ACL))
+		"relpersistence", snap.persistence(v.Schema), "reloptions", options, "relacl", s.acls(snap, v.ACL))
 }
 
 // eachView calls f for the views on which the user has a right. column is where the table at hand has their names.

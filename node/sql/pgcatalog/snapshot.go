@@ -116,6 +116,14 @@ func (s *snapshot) schemaName(id catalog.ID) string {
 	return ""
 }
 
+// persistence is pg_class.relpersistence for a view or sequence in a schema.
+func (s *snapshot) persistence(schema catalog.ID) byte {
+	if catalog.IsTempSchema(s.schemaName(schema)) {
+		return byte(catalog.Temporary)
+	}
+	return byte(catalog.Permanent)
+}
+
 func (s *snapshot) roleName(id catalog.ID) string {
 	if d, ok := s.byID[id].(*catalog.Role); ok {
 		return d.Name
@@ -228,7 +236,7 @@ func (s *snapshot) index(id catalog.ID) (*catalog.Table, *catalog.Index) {
 
 // visible reports whether the search path finds this relation by its bare name.
 func (s *snapshot) visible(schema catalog.ID, name string, path catalog.Path) bool {
-	for _, p := range path.Schemas(true) {
+	for _, p := range path.RelationSchemas(true) {
 		id := s.schemaID(p)
 		if id == 0 {
 			continue

@@ -64,7 +64,7 @@ func (s *Session) command(st *parser.Statement) *command {
 			return s.show(ctx, n.VariableShowStmt, out)
 		}}
 	case *ast.Node_DiscardStmt:
-		c := noRows(func(context.Context) (string, error) { return s.discard(n.DiscardStmt) })
+		c := noRows(func(ctx context.Context) (string, error) { return s.discard(ctx, n.DiscardStmt) })
 		if n.DiscardStmt.Target == ast.DiscardMode_DISCARD_ALL {
 			c.alone = "DISCARD ALL"
 		}

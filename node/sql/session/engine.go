@@ -340,7 +340,7 @@ func (s *Session) limitWaits(view *catalog.Collection) {
 
 // catalogPath is what names are resolved with.
 func (s *Session) catalogPath() catalog.Path {
-	return catalog.Path{Database: s.databaseID, DatabaseName: s.database, Search: s.path, User: s.user, Usable: s.mayUse}
+	return catalog.Path{Database: s.databaseID, DatabaseName: s.database, Search: s.path, User: s.user, Usable: s.mayUse, Temp: &s.temp}
 }
 
 // beforeCommit publishes what the block changed in the catalog.

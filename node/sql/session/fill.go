@@ -142,7 +142,14 @@ func (s *Session) populate(ctx context.Context, t *catalog.Table) (int64, error)
 	if err != nil {
 		return 0, err
 	}
-	defer s.actAs(t.Owner)()
+	owner, err := s.rights().Role(ctx, t.Owner)
+	if err != nil {
+		return 0, err
+	}
+	if owner == nil {
+		return 0, pgerror.New(pgerrcode.UndefinedObject, "the owner of materialized view %s does not exist", t.Name)
+	}
+	defer s.asDefiner(owner)()
 	p := &prepared{s: s, st: sts[0], final: true, nested: true}
 	pc := s.planContext(ctx)
 	pc.Stored = true
@@ -153,13 +160,6 @@ func (s *Session) populate(ctx context.Context, t *catalog.Table) (int64, error)
 		return 0, err
 	}
 	return s.fill(ctx, t, p, nil)
-}
-
-// actAs makes a role the current one until the caller calls back.
-func (s *Session) actAs(role catalog.ID) (back func()) {
-	id, was, user, path := s.roleID, s.role, s.user, s.path
-	s.roleID = role
-	return func() { s.roleID, s.role, s.user, s.path = id, was, user, path }
 }
 
 // fill inserts a query's rows, and returns their number.

@@ -25,6 +25,7 @@ func (f functions) Identity() builtins.Identity {
 	return builtins.Identity{
 		User: s.user, SessionUser: s.sessionUser(s.ctx), Database: s.database, BackendPID: int32(s.pid),
 		ServerAddr: s.eng.cfg.SQLAddr, ClientAddr: s.remote, Started: s.started, ServerStarted: s.eng.started,
+		TempSchema: types.OID(s.temp.ID),
 	}
 }
 
@@ -33,7 +34,7 @@ func (f functions) SearchPath(implicit bool) []string {
 	var out []string
 	view := f.s.catalogView()
 	path := f.s.catalogPath()
-	for _, name := range path.Schemas(implicit) {
+	for _, name := range path.RelationSchemas(implicit) {
 		if catalog.IsVirtualSchema(name) {
 			out = append(out, name)
 			continue
@@ -129,6 +130,9 @@ func (s *Session) noticeDetail(message, detail string) {
 
 // executor returns what runs a statement that defines something.
 func (s *Session) executor(ctx context.Context, st *parser.Statement) *ddl.Executor {
+	if st.Node != nil && s.temp.ID != 0 {
+		s.tempChanges++
+	}
 	return &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s, ctx: ctx}, Source: st.Text(), Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
 		ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s},
 		DefineView: definer{s, st}.defineView, Routines: routineChecks{s, st}}

@@ -98,9 +98,14 @@ func (s *Session) functions(ctx context.Context) *pgcatalog.Functions {
 }
 
 // namePath is what name resolution depends on beside the catalog.
-type namePath struct{ search, user string }
+type namePath struct {
+	search, user, temp string
+	tempChanges        uint64
+}
 
-func (s *Session) namePath() namePath { return namePath{s.vars.raw("search_path"), s.user} }
+func (s *Session) namePath() namePath {
+	return namePath{s.vars.raw("search_path"), s.user, s.temp.Name, s.tempChanges}
+}
 
 func wireColumns(pl *plan.Plan) []frontend.Column {
 	if pl.Columns == nil {

@@ -64,8 +64,11 @@ type Session struct {
 	named   map[string]*namedStatement
 	cursors map[string]*cursor
 	seq     *ddl.Sequences
-	locks   *advisory.Holder
-	lag     statementLag // of the last statement that read at the nearest replica
+	temp    catalog.Temp
+	// tempChanges counts the schema changes that may have made a temporary relation, which hides others.
+	tempChanges uint64
+	locks       *advisory.Holder
+	lag         statementLag // of the last statement that read at the nearest replica
 
 	listener *notify.Listener // nil before the first LISTEN
 	wake     func()           // see frontend.ConnectParams, also for leave
@@ -159,6 +162,7 @@ func (s *Session) Close() {
 	for _, ns := range s.named {
 		ns.p.Close()
 	}
+	s.endTemp()
 	s.releaseTrees()
 	s.holds.Shrink(s.holds.used)
 	s.eng.forget(s)

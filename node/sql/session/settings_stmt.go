@@ -425,7 +425,12 @@ func (s *Session) showValue(name string) (string, bool) {
 }
 
 // discard runs DISCARD.
-func (s *Session) discard(st *ast.DiscardStmt) (string, error) {
+func (s *Session) discard(ctx context.Context, st *ast.DiscardStmt) (string, error) {
+	if st.Target != ast.DiscardMode_DISCARD_PLANS && st.Target != ast.DiscardMode_DISCARD_SEQUENCES {
+		if err := s.discardTemp(ctx); err != nil {
+			return "", err
+		}
+	}
 	switch st.Target {
 	case ast.DiscardMode_DISCARD_ALL:
 		s.deallocateAll()

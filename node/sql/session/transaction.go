@@ -37,6 +37,7 @@ type transaction struct {
 	commitAfter bool // the implicit block ends with the statement that runs
 	// nestedCommand: a routine has changed the schema or locked a table, which counts as a statement of a block.
 	nestedCommand bool
+	madeTemp      bool // it commits the session's temporary schema
 	started       time.Time
 	before        *assigned // the settings to go back to on ROLLBACK
 	// deferred is nil until a statement needs it: see deferredChecks.
@@ -187,6 +188,9 @@ func (s *Session) tryCommit(ctx context.Context) error {
 		if err := s.holdCursors(ctx); err != nil {
 			return err
 		}
+		if err := s.onCommit(ctx); err != nil {
+			return err
+		}
 		if err := s.eng.beforeCommit(ctx, s); err != nil {
 			return err
 		}
@@ -223,6 +227,7 @@ func (s *Session) endBlock(committed bool) {
 		settings = s.vars.withoutLocal()
 	}
 	s.tx.deferred.Close()
+	s.temp.Committed, s.temp.DropAtCommit = s.temp.Committed || committed && s.tx.madeTemp, nil
 	s.keepChannelSteps(0)
 	s.tx = nil
 	s.oldest.Store(0)
