@@ -34,7 +34,9 @@ func (g *gen) schema() []string {
 	out = append(out,
 		"CREATE INDEX ON t1 (a)", "CREATE INDEX ON t1 (f, d DESC)", "CREATE INDEX ON t1 (k)", "CREATE INDEX ON t1 (h, c)", "CREATE INDEX ON t1 (e)",
 		"CREATE UNIQUE INDEX ON t2 (a, f)", "CREATE INDEX ON t2 (d)", "CREATE INDEX ON t2 (i, j)", "CREATE INDEX ON t2 (k, g)",
-		"CREATE UNIQUE INDEX ON t3 (f)", "CREATE INDEX ON t3 (a, h)")
+		"CREATE UNIQUE INDEX ON t3 (f)", "CREATE INDEX ON t3 (a, h)",
+		"CREATE INDEX ON t1 (d) WHERE d IS NOT NULL", "CREATE INDEX ON t2 (id DESC) WHERE a > 0 OR a IS NULL", "CREATE INDEX ON t2 (lower(f))",
+		"CREATE UNIQUE INDEX ON t3 (a, id) WHERE f IS NOT NULL")
 	for i, t := range g.tables {
 		rows := []int{30, 18, 8}[i]
 		for id := range rows {

@@ -317,6 +317,9 @@ func (a *alteration) retypeIndexes(ctx context.Context) error {
 			}
 			if k.OpClass == opclass.Default(ix.MethodName(), a.old.KeyType(&before.Columns[i]).OID) {
 				k.OpClass = ""
+				if err := a.x.defaultClassExists(ctx, ix.MethodName(), a.t.KeyType(k).OID); err != nil {
+					return err
+				}
 			}
 			if err := fitClass(ix, k, a.t.KeyType(k).OID); err != nil {
 				return err

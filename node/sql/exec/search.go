@@ -46,7 +46,10 @@ func newSearch(rt *runtime, n *physical.Search, c *rowio.Codec) (*search, error)
 		return nil, nil
 	}
 	s := &search{primary: c.Indexes[0].Prefix(), page: int64(min(getMany, max(16, searchEntries/max(size, 1))))}
-	s.rows = s.list(c.Index(n.Index), q)
+	if s.rows, err = s.list(rt, c.Index(n.Index), q); s.rows == nil || err != nil {
+		rt.release(s.held)
+		return nil, err
+	}
 	return s, nil
 }
 
@@ -65,7 +68,7 @@ func queriesOf(rt *runtime, conds []physical.SearchCond) ([]opclass.Query, error
 		if err != nil {
 			return nil, err
 		}
-		q, err := c.Op.Query(c.Arg.Type(), v)
+		q, err := c.Op.Query(rt.x.Eval, c.Arg.Type(), v)
 		if err != nil {
 			return nil, err
 		}
@@ -74,18 +77,70 @@ func queriesOf(rt *runtime, conds []physical.SearchCond) ([]opclass.Query, error
 	return out, nil
 }
 
-func (s *search) list(ic *rowio.IndexCodec, q opclass.Query) rowList {
-	if q.Kind == opclass.HasToken {
-		return &tokenRows{s: s, prefix: ic.TokenPrefix(q.Key, q.Token), more: true}
+// list returns nil if a query finds too much to be of help.
+func (s *search) list(rt *runtime, ic *rowio.IndexCodec, q opclass.Query) (rowList, error) {
+	switch q.Kind {
+	case opclass.HasToken:
+		return &tokenRows{s: s, prefix: ic.TokenPrefix(q.Key, q.Token), more: true}, nil
+	case opclass.HasPrefix:
+		return s.withPrefix(rt, ic, q)
 	}
-	l := make([]rowList, len(q.Args))
-	for i, a := range q.Args {
-		l[i] = s.list(ic, a)
+	var l []rowList
+	for _, a := range q.Args {
+		switch in, err := s.list(rt, ic, a); {
+		case err != nil || in == nil && q.Kind == opclass.SomeOf:
+			return nil, err
+		case in != nil:
+			l = append(l, in)
+		}
 	}
-	if q.Kind == opclass.AllOf {
-		return intersection(l)
+	switch {
+	case q.Kind == opclass.SomeOf:
+		return &quorum{lists: l, least: q.Least}, nil
+	case len(l) == 0:
+		return nil, nil
 	}
-	return union(l)
+	return intersection(l), nil
+}
+
+// prefixBytes bounds the entries that a search reads for prefixes.
+const prefixBytes = 8 << 20
+
+// withPrefix reads and sorts the rows of all tokens with a prefix. It returns nil if they are too many.
+func (s *search) withPrefix(rt *runtime, ic *rowio.IndexCodec, q opclass.Query) (rowList, error) {
+	var rows sortedRows
+	for span := new(ic.TokenSpan(q.Key, q.Token)); span != nil; {
+		if err := rt.yield(); err != nil || s.held > min(prefixBytes, rt.mem.left()/4) {
+			return nil, err
+		}
+		mark := rt.x.Eval.Held()
+		res, err := rt.scanPage(*span, txn.ScanOptions{TargetBytes: firstPage, LockTimeout: rt.ec.LockTimeout})
+		if err != nil {
+			return nil, err
+		}
+		s.held += rt.detach(mark)
+		for _, e := range res.Rows {
+			row, err := ic.AfterToken(e.Key)
+			if err != nil {
+				return nil, err
+			}
+			rows = append(rows, row)
+		}
+		span = res.Resume
+	}
+	slices.SortFunc(rows, bytes.Compare)
+	return &rows, nil
+}
+
+// sortedRows is a list in memory.
+type sortedRows [][]byte
+
+func (l *sortedRows) seek(_ *runtime, from []byte) ([]byte, error) {
+	i, _ := slices.BinarySearchFunc(*l, from, bytes.Compare)
+	if i == len(*l) {
+		return nil, nil
+	}
+	return (*l)[i], nil
 }
 
 // next returns the primary keys of up to n further rows.
@@ -158,18 +213,35 @@ func (l intersection) seek(rt *runtime, from []byte) ([]byte, error) {
 	return from, nil
 }
 
-// union has the rows that are in one of its lists.
-type union []rowList
+// quorum has the rows that are in at least so many of its lists.
+type quorum struct {
+	lists []rowList
+	least int
+	heads [][]byte
+}
 
-func (l union) seek(rt *runtime, from []byte) (first []byte, err error) {
-	for _, in := range l {
-		row, err := in.seek(rt, from)
-		if err != nil {
-			return nil, err
+func (l *quorum) seek(rt *runtime, from []byte) ([]byte, error) {
+	for {
+		l.heads = l.heads[:0]
+		for _, in := range l.lists {
+			row, err := in.seek(rt, from)
+			if err != nil {
+				return nil, err
+			}
+			if row != nil {
+				l.heads = append(l.heads, row)
+			}
 		}
-		if row != nil && (first == nil || bytes.Compare(row, first) < 0) {
-			first = row
+		switch {
+		case len(l.heads) < l.least:
+			return nil, nil
+		case l.least == 1:
+			return slices.MinFunc(l.heads, bytes.Compare), nil
+		}
+		// A row before this one is in too few lists.
+		slices.SortFunc(l.heads, bytes.Compare)
+		if from = l.heads[l.least-1]; bytes.Equal(from, l.heads[0]) {
+			return from, nil
 		}
 	}
-	return first, nil
 }

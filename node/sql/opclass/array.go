@@ -2,6 +2,7 @@ package opclass
 
 import (
 	"github.com/atolldb/atoll/node/encoding"
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/rowenc"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -43,8 +44,8 @@ func arrayTokens(_ types.OID, v types.Datum) ([]string, error) {
 	return l, err
 }
 
-func arrayQuery(combine func([]Query) Query) func(types.OID, types.Datum) (Query, error) {
-	return func(_ types.OID, v types.Datum) (Query, error) {
+func arrayQuery(combine func([]Query) Query) queryFunc {
+	return func(_ *builtins.EvalContext, _ types.OID, v types.Datum) (Query, error) {
 		if len(v.Array().Values) > MaxTokens {
 			return Query{Kind: Everything}, nil
 		}

@@ -3,6 +3,7 @@ package opclass
 import (
 	"slices"
 
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -26,9 +27,11 @@ type Operator struct {
 	Commutator string
 	// Right is the type of the right operand; 0: that of the left one.
 	Right types.OID
-	// query finds at least the rows for which the operator is true, given a right operand that is not NULL.
-	query func(t types.OID, v types.Datum) (Query, error)
+	query queryFunc
 }
+
+// queryFunc finds at least the rows for which an operator is true, given a right operand of type t that is not NULL.
+type queryFunc func(ctx *builtins.EvalContext, t types.OID, v types.Datum) (Query, error)
 
 // inverted is the table of the classes.
 var inverted = append([]*Class{
@@ -74,11 +77,24 @@ func (c *Class) Tokens(t types.OID, v types.Datum) ([]string, error) {
 }
 
 // Query returns the query for the operator's right operand, which has type t.
-func (o *Operator) Query(t types.OID, v types.Datum) (Query, error) {
+func (o *Operator) Query(ctx *builtins.EvalContext, t types.OID, v types.Datum) (Query, error) {
 	if v.IsNull() {
 		return Or(), nil
 	}
-	return o.query(t, v)
+	if err := Fits(ctx, t, v); err != nil {
+		return Query{}, err
+	}
+	return o.query(ctx, t, v)
+}
+
+// Fits fails if the statement lacks the memory that it takes for a moment to take a value apart.
+func Fits(ctx *builtins.EvalContext, t types.OID, v types.Datum) error {
+	size := 8 * int64(v.Size())
+	if v.Kind() == types.KindJSON {
+		size += types.ReadBytes(t, false, v.Str())
+	}
+	defer ctx.Release(ctx.Held())
+	return ctx.Grow(size)
 }
 
 // QueryKind says which rows a Query finds.
@@ -90,10 +106,12 @@ const (
 	Everything QueryKind = iota
 	// HasToken finds the rows with the token.
 	HasToken
+	// HasPrefix finds the rows with a token that begins with Token.
+	HasPrefix
 	// AllOf finds the rows that all arguments find.
 	AllOf
-	// AnyOf finds the rows that an argument finds; none if there is no argument.
-	AnyOf
+	// SomeOf finds the rows that at least Least arguments find.
+	SomeOf
 )
 
 // Query is a condition on a row's tokens. Everything is never an argument.
@@ -103,6 +121,7 @@ type Query struct {
 	Key   int
 	Token string
 	Args  []Query
+	Least int
 }
 
 const (
@@ -141,8 +160,19 @@ func Or(l ...Query) Query {
 	if slices.ContainsFunc(l, func(a Query) bool { return a.Kind == Everything }) {
 		return Query{Kind: Everything}
 	}
-	return Query{Kind: AnyOf, Args: l}
+	return Query{Kind: SomeOf, Args: l, Least: 1}
 }
+
+// atLeast finds the rows that have n of the tokens, which all differ.
+func atLeast(n int, tokens []string) Query {
+	if n <= 0 {
+		return Query{Kind: Everything}
+	}
+	return Query{Kind: SomeOf, Args: each(tokens), Least: n}
+}
+
+// hasAll finds at least the rows that have all the tokens.
+func hasAll(tokens []string) Query { return And(each(tokens[:min(len(tokens), maxAllOf)])...) }
 
 // On returns the query for the index's key with that number.
 func (q Query) On(key int) Query {
@@ -156,7 +186,7 @@ func (q Query) On(key int) Query {
 // Size returns how many tokens the query has.
 func (q Query) Size() int {
 	n := 0
-	if q.Token != "" {
+	if q.Kind == HasToken || q.Kind == HasPrefix {
 		n = 1
 	}
 	for _, a := range q.Args {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/atolldb/atoll/node/encoding"
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -14,7 +15,9 @@ import (
 
 var jsonOperators = []Operator{
 	{Name: "@>", Commutator: "<@", query: containsAll(jsonTokens)},
-	{Name: "?", Right: types.OIDText, query: func(_ types.OID, v types.Datum) (Query, error) { return has(keyToken(v.Str())), nil }},
+	{Name: "?", Right: types.OIDText, query: func(_ *builtins.EvalContext, _ types.OID, v types.Datum) (Query, error) {
+		return has(keyToken(v.Str())), nil
+	}},
 	{Name: "?|", Right: types.OIDTextArray, query: keysQuery(Or)},
 	{Name: "?&", Right: types.OIDTextArray, query: keysQuery(And)},
 }
@@ -22,15 +25,15 @@ var jsonOperators = []Operator{
 var jsonPathOperators = []Operator{{Name: "@>", Commutator: "<@", query: containsAll(jsonPathTokens)}}
 
 // containsAll is the query of an operator that is true only if the left operand has all tokens of the right one.
-func containsAll(tokens func(types.OID, types.Datum) ([]string, error)) func(types.OID, types.Datum) (Query, error) {
-	return func(t types.OID, v types.Datum) (Query, error) {
+func containsAll(tokens func(types.OID, types.Datum) ([]string, error)) queryFunc {
+	return func(_ *builtins.EvalContext, t types.OID, v types.Datum) (Query, error) {
 		l, err := tokens(t, v)
-		return And(each(l[:min(len(l), maxAllOf)])...), err
+		return hasAll(l), err
 	}
 }
 
-func keysQuery(combine func(...Query) Query) func(types.OID, types.Datum) (Query, error) {
-	return func(_ types.OID, v types.Datum) (Query, error) {
+func keysQuery(combine func(...Query) Query) queryFunc {
+	return func(_ *builtins.EvalContext, _ types.OID, v types.Datum) (Query, error) {
 		if len(v.Array().Values) > MaxTokens {
 			return Query{Kind: Everything}, nil
 		}

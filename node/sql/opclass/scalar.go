@@ -2,6 +2,7 @@ package opclass
 
 import (
 	"github.com/atolldb/atoll/node/encoding"
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/rowenc"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -20,7 +21,7 @@ func scalarClasses() (out []*Class) {
 		key, err := rowenc.AppendKey(nil, t, v, encoding.Ascending, false)
 		return []string{string(key)}, err
 	}
-	equality := []Operator{{Name: "=", Commutator: "=", query: func(t types.OID, v types.Datum) (Query, error) {
+	equality := []Operator{{Name: "=", Commutator: "=", query: func(_ *builtins.EvalContext, t types.OID, v types.Datum) (Query, error) {
 		l, err := tokens(t, v)
 		return has(l[0]), err
 	}}}

@@ -57,6 +57,25 @@ func (c *IndexCodec) TokenPrefix(i int, token string) keys.Key {
 	return encoding.AppendString(encoding.AppendUint(dst, uint64(i), encoding.Ascending), token, encoding.Ascending)
 }
 
+// TokenSpan returns the span of the entries whose tokens begin with a prefix.
+func (c *IndexCodec) TokenSpan(i int, prefix string) keys.Span {
+	key := c.TokenPrefix(i, prefix)
+	key = key[:len(key)-stringEnd]
+	return keys.Span{Key: key, EndKey: key.PrefixEnd()}
+}
+
+// stringEnd is how many bytes end the encoding of a string.
+const stringEnd = 2
+
+// AfterToken returns what follows the TokenPrefix of an entry's key.
+func (c *IndexCodec) AfterToken(key keys.Key) ([]byte, error) {
+	_, rest, err := encoding.DecodeUint(key[len(c.prefix):], encoding.Ascending)
+	if err == nil {
+		_, rest, err = encoding.DecodeBytes(rest, nil, encoding.Ascending)
+	}
+	return rest, err
+}
+
 // DecodeKeyRow returns a row of the index that has the values of an entry's own keys, and no others.
 func (c *Codec) DecodeKeyRow(ic *IndexCodec, key keys.Key, value []byte) ([]types.Datum, error) {
 	cols := make([]Column, len(ic.own))

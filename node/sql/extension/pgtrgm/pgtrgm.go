@@ -102,6 +102,11 @@ func (m measure) similar(ctx *builtins.EvalContext, a []types.Datum) (types.Datu
 
 func (m measure) setting() string { return "pg_trgm." + m.name + "_threshold" }
 
+// Threshold returns the similarity from which on the operator of a measure, such as word_similarity, is true.
+func Threshold(ctx *builtins.EvalContext, name string) (float64, error) {
+	return measure{name: name}.threshold(ctx)
+}
+
 func (m measure) threshold(ctx *builtins.EvalContext) (float64, error) {
 	if ctx.Session == nil {
 		return 0, pgerror.New(pgerrcode.FeatureNotSupported, "%s cannot be read here", m.setting())

@@ -58,6 +58,10 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 			}
 		}
 		switch {
+		case e == nil && val.GetSetToDefault() != nil && a.Generated != "":
+			// The executor computes it for every row. A domain must not see a NULL before that.
+			out.Cols = append(out.Cols, logical.SetCol{Attr: a, Pos: pos, Expr: &expr.Const{Typ: a.Type.OID, TMod: a.Type.Mod, Location: -1}})
+			continue
 		case e == nil && val.GetSetToDefault() != nil:
 			e, err = b.defaultExpr(a)
 		case a.Generated != "":

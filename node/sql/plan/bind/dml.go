@@ -293,7 +293,7 @@ func (b *Binder) defaultExpr(a *catalog.Column) (expr.Expr, error) {
 		return &expr.RowID{}, nil
 	case a.Identity != catalog.NoIdentity:
 		return b.assign(identityValue(a.Sequence), a, -1)
-	case a.Default == "" && a.Type.Domain != 0:
+	case a.Default == "" && a.Type.Domain != 0 && a.Generated == "":
 		return b.domainDefault(a)
 	case a.Default == "":
 		return &expr.Const{Typ: a.Type.OID, TMod: a.Type.Mod, Location: -1}, nil

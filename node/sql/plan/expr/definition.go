@@ -99,7 +99,17 @@ func (d *definition) expr(e Expr, casts bool) string {
 		}
 		return "ARRAY[" + d.list(v.Elems, ", ", true) + "]"
 	case *Case:
-		return d.cases(v)
+		return d.cases("CASE", v)
+	case *SimpleCase:
+		c := &Case{Else: v.Else, Typ: v.Typ}
+		for i := range v.Values {
+			c.When = append(c.When, v.Values[i], v.Results[i])
+		}
+		return d.cases("CASE "+d.expr(v.Operand, false), c)
+	case *Field:
+		if _, column := v.Arg.(*Col); column {
+			return "(" + d.expr(v.Arg, true) + ")." + d.quote(v.Name)
+		}
 	}
 	d.failed = true
 	return ""
@@ -263,11 +273,11 @@ func (d *definition) inList(v *InList) string {
 	return "(" + left + " " + op + " (" + list + "))"
 }
 
-func (d *definition) cases(v *Case) string {
+func (d *definition) cases(head string, v *Case) string {
 	line := func(indent int) string { return "\n" + strings.Repeat(" ", indent) }
 	from := d.indent
 	d.indent += 4
-	text := line(from) + "CASE"
+	text := line(from) + head
 	for i := 0; i < len(v.When); i += 2 {
 		text += line(d.indent) + "WHEN " + d.expr(v.When[i], false) + " THEN " + d.expr(v.When[i+1], true)
 	}

@@ -4,6 +4,7 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/opclass"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -47,14 +48,16 @@ func (c *Computed) IndexRow(x *expr.Ctx, ix *catalog.Index, row []types.Datum) (
 	}
 	out := row[:len(row):len(row)]
 	for i, k := range e.Keys {
-		if ix.Columns[i].Column != 0 {
-			continue
-		}
 		v, err := k.Eval(x, row)
+		if err == nil && ix.Inverted() {
+			err = opclass.Fits(x.Eval, k.Type(), v)
+		}
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, v)
+		if ix.Columns[i].Column == 0 {
+			out = append(out, v)
+		}
 	}
 	return out, nil
 }

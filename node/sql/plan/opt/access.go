@@ -108,7 +108,7 @@ func (b *builder) bestPathBy(s *logical.Scan, preds []expr.Expr, need logical.Se
 			}
 		}
 		p.cost = math.Max(score, 0)
-		if best == nil || score < best.cost || score == best.cost && ix.Primary {
+		if best == nil || p.beats(best) { // the primary index comes first, and wins a tie
 			best = p
 		}
 	}

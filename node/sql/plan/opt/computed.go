@@ -32,6 +32,25 @@ func overScan(s *logical.Scan, e expr.Expr) expr.Expr {
 	return out
 }
 
+// leastShare is the least part of the rows that a partial index is thought to hold. "deleted IS NULL" looks rare, and
+// mostly is not.
+const leastShare = 0.3
+
+// onlyPartial reports whether all that a path offers is that its index is partial.
+func (p *path) onlyPartial() bool { return p.index.Predicate != "" && len(p.used) == 0 && !p.ordered }
+
+// beats reports whether a path is better than another one. A condition on a key is worth more than a guess at the size
+// of a partial index.
+func (p *path) beats(other *path) bool {
+	switch {
+	case p.onlyPartial() && len(other.used) > 0:
+		return false
+	case other.onlyPartial() && len(p.used) > 0:
+		return true
+	}
+	return p.cost < other.cost
+}
+
 // share returns which part of the table's rows an index holds. False: it may lack rows that pass the conditions, or
 // the scan can't use it for another reason.
 func share(s *logical.Scan, ix *catalog.Index, preds []expr.Expr) (float64, bool) {
@@ -46,7 +65,7 @@ func share(s *logical.Scan, ix *catalog.Index, preds []expr.Expr) (float64, bool
 		return 1, true
 	}
 	predicate := overScan(s, x.Predicate)
-	return selectivityOf(predicate), prove.Implies(preds, predicate)
+	return max(selectivityOf(predicate), leastShare), prove.Implies(preds, predicate)
 }
 
 // indexKey is a key of an index in the terms of a scan: a column, or else an expression.
