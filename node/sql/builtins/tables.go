@@ -337,7 +337,7 @@ type registry struct {
 func newRegistry() *registry {
 	r := &registry{m: map[string]*impl{}, used: map[string]bool{}}
 	for _, add := range []func(*registry){
-		enumFuncs,
+		enumFuncs, populateFuncs,
 		compareFuncs, intFuncs, floatFuncs, numericFuncs, stringFuncs, patternFuncs, byteaFuncs, castFuncs,
 		datetimeFuncs, arrayFuncs, jsonFuncs, inetFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
 		textSearchFuncs, jsonPathFuncs,

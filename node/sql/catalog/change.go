@@ -270,6 +270,9 @@ func (c *Collection) Write(ctx context.Context, d Descriptor) error {
 	if err := c.m.RequireVersion(NeedsVersion(d)); err != nil {
 		return err
 	}
+	if err := c.keepFields(ctx, d); err != nil {
+		return err
+	}
 	if err := c.depend(ctx, d, c.needed[h.ID]); err != nil {
 		return err
 	}

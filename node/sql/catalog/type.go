@@ -71,7 +71,8 @@ func (t *Type) dependOn(g *edges) {
 		g.addExpr(from, k.Expr)
 	}
 	for i, f := range t.Fields {
-		g.addType(ColumnOf(t.ID, ColumnID(i+1)), f.Type.OID)
+		declared, _ := TypeRef(f.Type).Declared()
+		g.addType(ColumnOf(t.ID, ColumnID(i+1)), declared)
 	}
 }
 
@@ -127,10 +128,12 @@ func (c *Collection) refuseTypeName(ctx context.Context, d Descriptor, n Name) e
 	return nil
 }
 
-// RowFields returns the fields of a relation's row type. ok is false if the object has none.
+// RowFields returns the fields of a composite type, or of a relation's row type. ok is false if the object has none.
 func RowFields(d Descriptor) (fields []types.Field, ok bool) {
 	var columns []Column
 	switch d := d.(type) {
+	case *Type:
+		return d.Fields, d.OID().IsComposite()
 	case *Table:
 		columns = d.Columns
 	case *View:
@@ -144,4 +147,50 @@ func RowFields(d Descriptor) (fields []types.Field, ok bool) {
 		}
 	}
 	return fields, true
+}
+
+// keepFields refuses to change the fields of a type while others have it as the type of a column, an attribute or a
+// domain. Stored values have their fields by position, with their names. d is about to be written.
+func (c *Collection) keepFields(ctx context.Context, d Descriptor) error {
+	h := d.Head()
+	fields, ok := RowFields(d)
+	if !ok || h.State == DescDropped {
+		return nil
+	}
+	oid := types.DefinedBy(uint32(h.ID))
+	if memberOf(d, oid) != "" {
+		return pgerror.New(pgerrcode.InvalidTableDefinition, "composite type %s cannot be made a member of itself", types.TypeName(oid))
+	}
+	defer c.t.Latest()() // the descriptor is locked, so it gets no new users
+	before, err := c.readOwn(ctx, h.ID)
+	if was, _ := RowFields(before.Desc); err != nil || slices.Equal(was, fields) {
+		return err
+	}
+	users, err := c.Dependents(ctx, d)
+	if err != nil {
+		return err
+	}
+	for _, u := range users {
+		switch member := memberOf(u, oid); {
+		case d.Kind() == KindType && member != "":
+			return pgerror.New(pgerrcode.FeatureNotSupported, "cannot alter type %q because %s uses it", h.Name, member)
+		case d.Kind() == KindType && u.Kind() != KindFunction: // its expressions may name the fields
+			return pgerror.New(pgerrcode.FeatureNotSupported, "cannot alter type %q because %s %q uses it", h.Name, kindWord(u.Kind()), u.Head().Name)
+		case member != "" && u.Kind() != KindView:
+			return pgerror.New(pgerrcode.FeatureNotSupported, "cannot alter %s %q because %s uses its row type", kindWord(d.Kind()), h.Name, member)
+		}
+	}
+	return nil
+}
+
+// memberOf names the part of an object that holds values of a type; "" if none does.
+func memberOf(d Descriptor, t types.OID) string {
+	if domain, ok := d.(*Type); ok && domain.Base.OID.Element() == t && t != 0 {
+		return `domain "` + domain.Name + `"`
+	}
+	fields, _ := RowFields(d)
+	if i := slices.IndexFunc(fields, func(f types.Field) bool { return f.Type.OID.Element() == t }); i >= 0 {
+		return `column "` + d.Head().Name + "." + fields[i].Name + `"`
+	}
+	return ""
 }

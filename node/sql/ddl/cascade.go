@@ -256,6 +256,9 @@ func (p *dropping) list(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
+		if name, ok := strings.CutPrefix(cause, "table "); ok && d.Part == catalog.PartColumn {
+			cause = "type " + name // its row type
+		}
 		lines = append(lines, what+" depends on "+cause)
 	}
 	switch more := len(all) - len(lines); {

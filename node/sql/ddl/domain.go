@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -220,11 +221,12 @@ func (x *Executor) renameDomainCheck(ctx context.Context, s *ast.RenameStmt) err
 // verifyDomain checks all stored values of a domain, and of the domains over it, against a check. A nil check is NOT
 // NULL. REQUIRES: the domain is locked.
 func (x *Executor) verifyDomain(ctx context.Context, t *catalog.Type, k *types.Check) error {
-	columns, err := x.domainColumns(ctx, t.Name, t, false)
-	if err != nil {
+	search := &domainSearch{cat: x.Session.Catalog(), domain: t.Name, nested: map[catalog.ID]bool{}}
+	defer search.cat.Txn().Latest()() // rows and columns that are newer than the snapshot count too
+	if err := search.visit(ctx, t, false); err != nil {
 		return err
 	}
-	for _, c := range columns {
+	for _, c := range search.columns {
 		if err := x.verifyColumn(ctx, t, k, c); err != nil {
 			return err
 		}
@@ -232,41 +234,48 @@ func (x *Executor) verifyDomain(ctx context.Context, t *catalog.Type, k *types.C
 	return nil
 }
 
-// domainColumns returns the columns that hold values of a domain. Like PostgreSQL, it refuses to look into arrays.
-func (x *Executor) domainColumns(ctx context.Context, altered string, t *catalog.Type, inArray bool) (out []catalog.Object, err error) {
-	cat := x.Session.Catalog()
-	if _, err := cat.Mutable(ctx, t.ID); err != nil { // no new column gets the type
-		return nil, err
+// domainSearch finds the columns that hold values of a domain. Like PostgreSQL, it refuses to look into arrays and
+// composite values. A column that is added meanwhile can get no values, because writers wait for the domain.
+type domainSearch struct {
+	cat     *catalog.Collection
+	domain  string
+	columns []catalog.Object
+	nested  map[catalog.ID]bool // the types that hold the domain's values within theirs
+}
+
+// visit finds the users of the type that d defines. within says that the domain's values lie within its values.
+func (s *domainSearch) visit(ctx context.Context, d catalog.Descriptor, within bool) error {
+	oid := types.DefinedBy(uint32(d.Head().ID))
+	if s.nested[d.Head().ID] || oid == 0 {
+		return nil
 	}
-	defer cat.Txn().Latest()()
-	users, err := cat.Dependents(ctx, t)
+	s.nested[d.Head().ID] = within
+	users, err := s.cat.Dependents(ctx, d)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for _, d := range users {
-		switch d := d.(type) {
-		case *catalog.Type:
-			if d.Base.Domain.Element() != t.OID() {
+	for _, u := range users {
+		fields, hasFields := catalog.RowFields(u)
+		if domain, ok := u.(*catalog.Type); ok && !hasFields {
+			fields = []types.Field{{Type: domain.Base}}
+		}
+		for _, f := range fields {
+			declared := cmp.Or(f.Type.Domain, f.Type.OID)
+			if declared.Element() != oid {
 				continue
 			}
-			more, err := x.domainColumns(ctx, altered, d, inArray || d.Base.Domain != t.OID())
-			if err != nil {
-				return nil, err
+			if t, ok := u.(*catalog.Table); ok {
+				if within || declared != oid {
+					return pgerror.New(pgerrcode.FeatureNotSupported, "cannot alter type %q because column \"%s.%s\" uses it", s.domain, t.Name, f.Name)
+				}
+				s.columns = append(s.columns, catalog.ColumnOf(t.ID, t.ColumnByName(f.Name).ID))
 			}
-			out = append(out, more...)
-		case *catalog.Table:
-			for _, c := range d.Columns {
-				if c.Type.Domain.Element() != t.OID() {
-					continue
-				}
-				if inArray || c.Type.Domain != t.OID() {
-					return nil, pgerror.New(pgerrcode.FeatureNotSupported, "cannot alter type %q because column \"%s.%s\" uses it", altered, d.Name, c.Name)
-				}
-				out = append(out, catalog.ColumnOf(d.ID, c.ID))
+			if err := s.visit(ctx, u, within || hasFields || declared != oid); err != nil {
+				return err
 			}
 		}
 	}
-	return out, nil
+	return nil
 }
 
 func (x *Executor) verifyColumn(ctx context.Context, t *catalog.Type, k *types.Check, column catalog.Object) error {

@@ -1,10 +1,10 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/jackc/pgerrcode"
 
@@ -29,12 +29,14 @@ func typeStatement(n *ast.Node) (runner, string, bool) {
 		return func(x *Executor, ctx context.Context) error { return x.alterDomain(ctx, s.AlterDomainStmt) }, "ALTER DOMAIN", true
 	case *ast.Node_AlterTableStmt:
 		if s.AlterTableStmt.Objtype == ast.ObjectType_OBJECT_TYPE {
-			return unsupported("changing the attributes of a composite type is not supported yet"), "", true
+			return func(x *Executor, ctx context.Context) error { return x.alterComposite(ctx, s.AlterTableStmt) }, "ALTER TYPE", true
 		}
 	case *ast.Node_RenameStmt:
 		switch r := s.RenameStmt; {
 		case isTypeObject(r.RenameType):
 			return func(x *Executor, ctx context.Context) error { return x.renameType(ctx, r) }, "ALTER " + objectWord(r.RenameType), true
+		case r.RenameType == ast.ObjectType_OBJECT_ATTRIBUTE:
+			return func(x *Executor, ctx context.Context) error { return x.renameAttribute(ctx, r) }, "ALTER TYPE", true
 		case r.RenameType == ast.ObjectType_OBJECT_DOMCONSTRAINT:
 			return func(x *Executor, ctx context.Context) error { return x.renameDomainCheck(ctx, r) }, "ALTER DOMAIN", true
 		}
@@ -66,13 +68,9 @@ func (x *Executor) typeRef(ctx context.Context, n *ast.TypeName) (catalog.TypeRe
 	if err != nil || !oid.IsUser() {
 		return catalog.TypeRef{OID: oid, Mod: mod}, x.at(err, n.Location)
 	}
-	if oid.Element().IsRowType() { // ALTER TABLE would have to change the stored values
-		return catalog.TypeRef{}, x.at(pgerror.New(pgerrcode.FeatureNotSupported, "storing values of the row type %s is not supported yet", types.TypeName(oid)).
-			WithHint("Use a type that CREATE TYPE ... AS has made."), n.Location)
-	}
 	cat := x.Session.Catalog()
 	d, err := cat.TypeDescriptor(ctx, catalog.ID(oid.Descriptor()))
-	if err == nil && d != nil {
+	if err == nil && d != nil && d.Kind() == catalog.KindType {
 		err = cat.CheckPrivilege(ctx, x.Session.User().ID, d, catalog.PrivUsage)
 	}
 	if err != nil {
@@ -166,35 +164,6 @@ func (x *Executor) createType(ctx context.Context, t *catalog.Type) error {
 		err = duplicate(pgerrcode.DuplicateObject, "type", t.Name)
 	}
 	return err
-}
-
-func (x *Executor) createComposite(ctx context.Context, s *ast.CompositeTypeStmt) error {
-	schema, name, err := x.rangeVar(s.Typevar)
-	if err != nil {
-		return err
-	}
-	t, err := x.newType(ctx, []string{schema, name}, types.Composite)
-	if err != nil {
-		return err
-	}
-	if len(s.Coldeflist) > catalog.MaxColumns {
-		return pgerror.New(pgerrcode.TooManyColumns, "tables can have at most %d columns", catalog.MaxColumns)
-	}
-	for _, n := range s.Coldeflist {
-		c, err := x.columnDef(ctx, name, n.GetColumnDef())
-		switch {
-		case err != nil:
-			return err
-		case c.serial != 0:
-			return pgerror.New(pgerrcode.UndefinedObject, "type %q does not exist", strings.Join(list(c.def.TypeName.Names), "."))
-		case c.col.Type.Domain != 0: // the input function can't evaluate the checks
-			return pgerror.New(pgerrcode.FeatureNotSupported, "a domain as an attribute of a composite type is not supported yet")
-		case slices.ContainsFunc(t.Fields, func(f types.Field) bool { return f.Name == c.col.Name }):
-			return pgerror.New(pgerrcode.DuplicateColumn, "column %q specified more than once", c.col.Name)
-		}
-		t.Fields = append(t.Fields, types.Field{Name: c.col.Name, Type: types.Ref(c.col.Type)})
-	}
-	return x.createType(ctx, t)
 }
 
 func (x *Executor) renameType(ctx context.Context, s *ast.RenameStmt) error {
@@ -298,12 +267,13 @@ func (x *Executor) removeTypeParts(ctx context.Context, t *catalog.Type, parts [
 	if err != nil {
 		return err
 	}
+	slices.SortFunc(parts, func(a, b catalog.Object) int { return cmp.Compare(b.Sub, a.Sub) }) // so that positions hold
 	for _, o := range parts {
-		if o.Part != catalog.PartConstraint {
-			return pgerror.New(pgerrcode.FeatureNotSupported, "dropping an attribute of composite type %s is not supported yet", t.Name).
-				WithHint("Drop the composite type too.")
+		if o.Part == catalog.PartColumn {
+			t.Fields = slices.Delete(t.Fields, int(o.Sub)-1, int(o.Sub))
+		} else {
+			t.Checks = slices.DeleteFunc(t.Checks, func(k types.Check) bool { return k.ID == uint32(o.Sub) })
 		}
-		t.Checks = slices.DeleteFunc(t.Checks, func(k types.Check) bool { return k.ID == uint32(o.Sub) })
 	}
 	return x.Session.Catalog().Write(ctx, t)
 }

@@ -41,12 +41,68 @@ CREATE INDEX ON trip (((at).x));
 SELECT id FROM trip WHERE (at).x = 2;
 ALTER TABLE trip ADD COLUMN other spot DEFAULT '(9,,,light)';
 SELECT (other).s FROM trip WHERE id = 1;
+UPDATE trip SET at.x = 7, at.label = 'seven', r.start.y = 1.25 WHERE id IN (2, 4, 6) RETURNING at::text, r::text;
+UPDATE trip SET at.z = 1;
+UPDATE trip SET at.x = true;
+UPDATE trip SET at.x.y = 1;
+UPDATE trip SET at.x = 1, at = NULL;
+SELECT (ROW(1, 2)).f2;
+
+-- From JSON
+SELECT * FROM json_populate_record(NULL::spot, '{"x": 1, "y": "2.25", "s": "light", "extra": 1}');
+SELECT jsonb_populate_record('(1,2,a,light)'::spot, '{"x": null, "label": 17}')::text, json_populate_record(NULL::spot, NULL)::text;
+SELECT name, start::text, stops::text FROM jsonb_populate_recordset(NULL::route, '[{"name": {"a":1}, "start": {"x": 1}, "stops": [{"x": 2}, "(3,,,)", null]}, {}]');
+SELECT json_populate_recordset('(9,,,)'::spot, '[{"y": 1}, {"x": 2}]')::text;
+SELECT jsonb_populate_record(t, '{"id": 70}')::text FROM trip t WHERE id = 3;
+SELECT * FROM json_to_record('{"a": 1, "b": [[1, 2], [3, 4]], "c": {"k":  1}, "d": "x", "e": [], "f": "{5}"}') AS r (a int, b int[], c json, d jsonb, e text[], f int[], g date);
+SELECT * FROM jsonb_to_recordset('[{"a": 1, "s": "light"}, {"a": "2"}]') AS r (a bigint, s shade);
+SELECT * FROM json_to_record(NULL) AS r (a int);
+SELECT * FROM json_to_recordset(NULL) AS r (a int);
+SELECT * FROM json_to_record('{}');
+SELECT * FROM json_to_record('{"a": 1}') AS r (a int[]);
+SELECT * FROM json_to_record('{"a": [[1], [2, 3]]}') AS r (a int[]);
+SELECT * FROM json_populate_record(NULL::spot, '[]');
+SELECT * FROM json_populate_record(NULL::spot, '{"label": "too long"}');
+SELECT * FROM jsonb_populate_recordset(NULL::spot, '{}');
+SELECT * FROM json_populate_recordset(NULL::spot, '[1]');
+SELECT json_populate_record(1, '{}');
+
+-- Attributes, and domains among them
+CREATE DOMAIN percent AS int CHECK (VALUE BETWEEN 0 AND 100);
+CREATE TYPE share AS (who text, gone int);
+ALTER TYPE share ADD ATTRIBUTE part percent, DROP ATTRIBUTE gone, ALTER ATTRIBUTE who TYPE varchar(3);
+ALTER TYPE share RENAME ATTRIBUTE who TO holder;
+ALTER TYPE share ADD ATTRIBUTE part int;
+ALTER TYPE share DROP ATTRIBUTE gone;
+ALTER TYPE share ADD ATTRIBUTE again share[];
+SELECT to_json('(abc,5)'::share);
+SELECT ROW('a', 101)::share;
+SELECT '(a,101)'::text::share;
+SELECT json_populate_record(NULL::share, '{"part": 101}');
+SELECT * FROM json_populate_recordset(NULL::share, '[{"part": 101}]');
+CREATE TABLE shares (s share);
+INSERT INTO shares VALUES ('(a,50)');
+UPDATE shares SET s.part = 101;
+ALTER DOMAIN percent ADD CHECK (VALUE < 10);
+ALTER TYPE share ALTER ATTRIBUTE part TYPE text;
+-- differs: stored values have their fields by position and name.
+ALTER TYPE share ADD ATTRIBUTE more int;
+DROP TABLE shares;
+DROP DOMAIN percent CASCADE;
+DROP TYPE share;
 
 CREATE TABLE plain_row (a int, b text);
 INSERT INTO plain_row VALUES (1, 'x');
 SELECT ('(2,y)'::plain_row).b, (ROW(3, 'z')::plain_row).a, (p::plain_row).b, (p).*, pg_typeof(NULL::plain_row[])::text FROM plain_row p;
 SELECT '(2,y)'::plain_row;
 INSERT INTO plain_row SELECT * FROM unnest('{"(5,e)","(6,f)"}'::plain_row[]) RETURNING *;
+CREATE TABLE history (old plain_row);
+INSERT INTO history SELECT p FROM plain_row p;
+SELECT (old).* FROM history ORDER BY 1;
+ALTER TABLE plain_row ALTER a TYPE bigint;
+ALTER TABLE plain_row ADD me plain_row;
+DROP TABLE plain_row;
+DROP TABLE history;
 
 SELECT typname, typtype, typcategory, typlen, typalign, typrelid::regclass::text, typinput::text FROM pg_type WHERE typname IN ('spot', '_spot', 'plain_row', '_plain_row') ORDER BY 1;
 SELECT relname, relkind, relnatts, reltype::regtype::text FROM pg_class WHERE relname IN ('spot', 'plain_row') ORDER BY 1;

@@ -34,6 +34,7 @@ SELECT unnest(past) FROM person WHERE id = 1;
 SELECT '{ok,sad}'::text[]::mood[]::text[], 'ok'::varchar::mood, pg_typeof('ok'::mood)::text, pg_typeof(ARRAY['a b'::"Odd Name"])::text;
 SELECT enum_first(NULL::mood), enum_last(NULL::mood), enum_range(NULL::mood)::text, enum_range('ok'::mood, NULL)::text, enum_range('happy'::mood, 'sad')::text;
 SELECT enum_first(NULL::no_values);
+SELECT mood('ok'), mood('sad'::text);
 SELECT 'nope'::text::mood;
 SELECT 'ok'::mood = 'ok'::text;
 SELECT 'ok'::mood = ''::"Odd Name";
@@ -99,6 +100,7 @@ SELECT 'a'::fresh;
 
 -- New names
 ALTER TABLE person ADD COLUMN added mood DEFAULT 'ok', ADD CHECK ((m, id) <> ('ok', 99)), ADD CHECK (m NOT IN ('awful', 'great'));
+CREATE VIEW ok_people AS SELECT id, 'ok'::mood AS k FROM person WHERE m IN ('ok', 'great') OR past @> '{ok}';
 PREPARE is_ok AS SELECT count(*) FROM person WHERE m = 'ok';
 PREPARE with_mood (mood) AS SELECT count(*) FROM person WHERE m = $1;
 EXECUTE with_mood ('ok');
@@ -117,6 +119,8 @@ ALTER TYPE feeling SET SCHEMA enum_home;
 INSERT INTO person (id, o) VALUES (6, NULL) RETURNING m, past::text, added;
 INSERT INTO person (id, o) VALUES (99, NULL);
 SELECT id, m, added FROM person ORDER BY id;
+SELECT * FROM ok_people ORDER BY id;
+DROP VIEW ok_people;
 SELECT 'sad'::feeling;
 SELECT column_name, data_type, udt_schema, udt_name, column_default FROM information_schema.columns WHERE table_name = 'person' ORDER BY ordinal_position;
 SELECT conname, pg_get_constraintdef(oid) FROM pg_constraint WHERE conrelid = 'person'::regclass AND conname IN ('person_check', 'person_m_check') ORDER BY 1;

@@ -116,8 +116,8 @@ func (b *Binder) indirection(x *exprCtx, n *ast.A_Indirection) (expr.Expr, error
 				return nil, b.errorf(location(n.Arg), pgerrcode.WrongObjectType, "column notation .%s applied to type %s, which is not a composite type", v.String_.Sval, typeName(e.Type()))
 			}
 			pos := -1
-			for j, name := range row.Names {
-				if name == v.String_.Sval {
+			for j := range row.Args {
+				if fieldName(row, j) == v.String_.Sval {
 					pos = j
 				}
 			}
@@ -125,7 +125,7 @@ func (b *Binder) indirection(x *exprCtx, n *ast.A_Indirection) (expr.Expr, error
 				return nil, b.errorf(location(n.Arg), pgerrcode.UndefinedColumn, "could not identify column \"%s\" in record data type", v.String_.Sval)
 			}
 			if isCol {
-				e = &expr.Field{Arg: e, N: pos, Typ: row.Args[pos].Type(), Name: row.Names[pos]}
+				e = &expr.Field{Arg: e, N: pos, Typ: row.Args[pos].Type(), Name: v.String_.Sval}
 			} else {
 				e = row.Args[pos]
 			}

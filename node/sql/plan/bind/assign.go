@@ -3,6 +3,7 @@ package bind
 import (
 	"cmp"
 	"github.com/jackc/pgerrcode"
+	"slices"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -35,11 +36,16 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 	var row []expr.Expr // what the columns of (a, b, ...) are assigned
 	for _, n := range list {
 		rt := n.GetResTarget()
+		if done, err := b.setField(x, rt, attrs, seen, &out); err != nil {
+			return out, err
+		} else if done {
+			continue
+		}
 		pos, err := b.targetColumn(t, attrs, rt)
 		if err != nil {
 			return out, err
 		}
-		if seen[pos] {
+		if slices.ContainsFunc(out.Cols, func(c logical.SetCol) bool { return c.Pos == pos }) {
 			return out, b.errorf(-1, pgerrcode.SyntaxError, "multiple assignments to same column \"%s\"", rt.Name)
 		}
 		seen[pos] = true
@@ -81,7 +87,8 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 		}
 		out.Cols = append(out.Cols, logical.SetCol{Attr: a, Pos: pos, Expr: e})
 	}
-	return out, nil
+	err = b.checkFields(&out, seen)
+	return out, err
 }
 
 // assignedValue returns the part of (a, b) = (x, y) that belongs to one column.

@@ -86,9 +86,10 @@ type Binder struct {
 	readsWork bool
 	nsub      int
 	// records are the rows that columns of type record hold, for their fields' names.
-	records map[expr.ColID]*expr.Row
-	depth   int
-	domains int // whose checks are being bound
+	records     map[expr.ColID]*expr.Row
+	depth       int
+	domains     int                         // whose checks are being bound
+	domainTests map[[2]types.OID]domainTest // by the arguments of Binder.domainTest
 	// bound counts the expressions of the text so far, expanded the nodes that BETWEEN and IN made of them.
 	bound, expanded int
 	numbers         types.Expansion         // of the literals

@@ -1,11 +1,14 @@
 package bind
 
 import (
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/builtins"
+	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
@@ -146,16 +149,100 @@ func (b *Binder) expandFields(x *exprCtx, n *ast.Node) (fields []target, ok bool
 		return nil, true, b.errorf(-1, pgerrcode.WrongObjectType, "type %s is not composite", typeName(e.Type()))
 	}
 	for i, arg := range row.Args {
-		name := "f" + itoa(i+1)
-		if i < len(row.Names) {
-			name = row.Names[i]
-		}
+		name := fieldName(row, i)
 		if !direct {
 			arg = &expr.Field{Arg: e, N: i, Typ: arg.Type(), Name: name}
 		}
 		fields = append(fields, target{name: name, e: arg, loc: loc})
 	}
 	return fields, true, nil
+}
+
+func fieldName(row *expr.Row, i int) string {
+	if i < len(row.Names) {
+		return row.Names[i]
+	}
+	return "f" + itoa(i+1)
+}
+
+// setField binds SET column.field = value, and reports whether the assignment has that form. Several of them may change
+// one column. whole has the columns that other assignments have set.
+func (b *Binder) setField(x *exprCtx, rt *ast.ResTarget, attrs []*catalog.Column, whole map[int]bool, out *logical.SetList) (bool, error) {
+	path := names(rt.Indirection)
+	pos := slices.IndexFunc(attrs, func(a *catalog.Column) bool { return a.Name == rt.Name && a.State.Readable() })
+	if len(path) == 0 || len(path) != len(rt.Indirection) || pos < 0 || whole[pos] || !attrs[pos].Type.OID.IsComposite() ||
+		attrs[pos].Generated != "" || rt.Val.GetMultiAssignRef() != nil {
+		return false, nil
+	}
+	at := slices.IndexFunc(out.Cols, func(c logical.SetCol) bool { return c.Pos == pos })
+	if at < 0 {
+		i := slices.IndexFunc(x.scope.items[0].cols, func(c nsCol) bool { return c.Attr == attrs[pos].ID && c.Name == rt.Name })
+		if i < 0 {
+			return false, nil
+		}
+		at = len(out.Cols)
+		out.Cols = append(out.Cols, logical.SetCol{Attr: attrs[pos], Pos: pos, Expr: x.scope.items[0].cols[i].Ref()})
+	}
+	var err error
+	out.Cols[at].Expr, err = b.withField(x, rt, out.Cols[at].Expr, rt.Name, path)
+	return true, err
+}
+
+// withField returns a value of a composite type with another value at a path of fields. name is what it is called.
+func (b *Binder) withField(x *exprCtx, rt *ast.ResTarget, old expr.Expr, name string, path []string) (expr.Expr, error) {
+	t := old.Type()
+	if !t.IsComposite() {
+		return nil, b.errorf(rt.Location, pgerrcode.DatatypeMismatch, "cannot assign to field \"%s\" of column \"%s\" because its type %s is not a composite type",
+			path[0], name, typeName(t))
+	}
+	d, err := b.opts.Env.Define(t)
+	if err != nil {
+		return nil, err
+	}
+	i := slices.IndexFunc(d.Fields, func(f types.Field) bool { return f.Name == path[0] })
+	if i < 0 {
+		return nil, b.errorf(rt.Location, pgerrcode.UndefinedColumn, "cannot assign to field \"%s\" of column \"%s\" because there is no such column in data type %s",
+			path[0], name, typeName(t))
+	}
+	row := &expr.Row{}
+	for j, f := range d.Fields {
+		row.Names, row.Args = append(row.Names, f.Name), append(row.Args, &expr.Field{Arg: old, N: j, Typ: f.Type.OID, Name: f.Name})
+	}
+	if earlier, ok := expr.Strip(old).(*expr.Row); ok {
+		copy(row.Args, earlier.Args) // otherwise each assignment would multiply the expression
+	}
+	if len(path) > 1 {
+		row.Args[i], err = b.withField(x, rt, row.Args[i], path[0], path[1:])
+	} else {
+		row.Args[i], err = b.fieldValue(x, rt, d.Fields[i])
+	}
+	return &expr.Relabel{Arg: row, Typ: t, TMod: -1}, err
+}
+
+func (b *Binder) fieldValue(x *exprCtx, rt *ast.ResTarget, f types.Field) (expr.Expr, error) {
+	if rt.Val.GetSetToDefault() != nil {
+		return nil, b.errorf(rt.Location, pgerrcode.FeatureNotSupported, "cannot set a subfield to DEFAULT")
+	}
+	e, err := b.exprFor(x, rt.Val, f.Type.OID)
+	if err != nil {
+		return nil, err
+	}
+	out, ok, err := b.coerce(e, f.Type.OID, f.Type.Mod, assignment, rt.Location)
+	if err == nil && !ok {
+		err = b.errorf(rt.Location, pgerrcode.DatatypeMismatch, "subfield \"%s\" is of type %s but expression is of type %s", f.Name, typeName(f.Type.OID), typeName(e.Type())).
+			WithHint("You will need to rewrite or cast the expression.")
+	}
+	return out, err
+}
+
+// checkFields adds the checks of domains to the columns of which only fields were assigned.
+func (b *Binder) checkFields(l *logical.SetList, whole map[int]bool) (err error) {
+	for i := range l.Cols {
+		if c := &l.Cols[i]; !whole[c.Pos] && err == nil {
+			c.Expr, err = b.assign(c.Expr, c.Attr, -1)
+		}
+	}
+	return err
 }
 
 // spreadFields makes a function in FROM that yields values of a composite type yield their fields.
@@ -167,26 +254,103 @@ func (b *Binder) spreadFields(f *logical.SetFunc) error {
 	if err != nil {
 		return err
 	}
-	f.Cols, f.Named = nil, true
-	for _, field := range d.Fields {
-		f.Cols = append(f.Cols, logical.Column{ID: b.newID(), Name: field.Name, Typ: field.Type.OID, Mod: field.Type.Mod})
-	}
-	whole := f.Fn
 	if f.Scalar != nil {
 		f.Args, f.Scalar, f.Strict = []expr.Expr{f.Scalar}, nil, false
-		whole = func(_ *builtins.EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
+		f.Fn = func(_ *builtins.EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
 			_, err := emit(a)
 			return err
 		}
 	}
-	f.Fn = func(ec *builtins.EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
-		fields := make([]types.Datum, len(d.Fields))
-		return whole(ec, a, func(row []types.Datum) (bool, error) {
-			if clear(fields); !row[0].IsNull() {
-				copy(fields, row[0].Record().Values)
-			}
-			return emit(fields)
-		})
-	}
+	b.spreadAs(f, d.Fields)
 	return nil
+}
+
+// spreadAs makes a function that yields records yield their fields.
+func (b *Binder) spreadAs(f *logical.SetFunc, fields []types.Field) {
+	columns := make([]builtins.Field, len(fields))
+	for i, field := range fields {
+		columns[i] = builtins.Field{Name: field.Name, Type: field.Type.OID, Mod: field.Type.Mod}
+	}
+	f.Fn, f.Cols, f.Named = spread(f.Fn, columns), b.fieldColumns(columns), true
+}
+
+// jsonRecords binds json_to_record and its like in FROM. defs is the column definition list. It returns nil for any
+// other function.
+func (b *Binder) jsonRecords(sc *scope, n *ast.FuncCall, defs []*ast.Node) (*logical.SetFunc, error) {
+	name := strings.TrimPrefix(strings.Join(names(n.GetFuncname()), "."), "pg_catalog.")
+	procs := builtins.ProcsByName(name)
+	if len(procs) != 1 || procs[0].Result != types.OIDRecord || len(n.Args) != 1 || procs[0].RecordsFn(0, nil) == nil {
+		return nil, nil
+	}
+	if len(defs) == 0 {
+		return nil, b.errorf(n.Location, pgerrcode.SyntaxError, "a column definition list is required for functions returning \"record\"")
+	}
+	given, err := b.expr(&exprCtx{scope: sc, clause: "functions in FROM"}, n.Args[0])
+	if err != nil {
+		return nil, err
+	}
+	arg, ok, err := b.coerce(given, procs[0].Args[0], -1, implicit, n.Location)
+	if err == nil && !ok {
+		err = b.noFunction(n, name, []expr.Expr{given}, nil)
+	}
+	if err != nil {
+		return nil, err
+	}
+	fields := make([]types.Field, len(defs))
+	for i, def := range defs {
+		d := def.GetColumnDef()
+		if slices.ContainsFunc(fields, func(f types.Field) bool { return f.Name == d.Colname }) {
+			return nil, b.errorf(-1, pgerrcode.DuplicateColumn, "column name \"%s\" specified more than once", d.Colname)
+		}
+		if fields[i].Type.OID, fields[i].Type.Mod, err = b.typeName(d.TypeName); err != nil {
+			return nil, err
+		}
+		if fields[i].Name = d.Colname; fields[i].Type.OID.Element().IsDomain() {
+			return nil, b.unsupported(d.Location, "a domain in a column definition list")
+		}
+	}
+	f := &logical.SetFunc{Name: name, Fn: procs[0].RecordsFn(types.OIDRecord, fields), Args: []expr.Expr{arg}}
+	b.spreadAs(f, fields)
+	return f, nil
+}
+
+// populateSet returns json_populate_recordset or the same for jsonb, with the checks of the result's domains. It
+// returns nil for any other function.
+func (b *Binder) populateSet(p *builtins.Proc, result types.OID) (logical.SetFn, error) {
+	if !isPopulate(p) {
+		return nil, nil
+	}
+	records := p.RecordsFn(result, nil)
+	test, err := b.domainTest(result, result)
+	if test == nil {
+		return records, err
+	}
+	return func(ec *builtins.EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
+		return records(ec, a, func(row []types.Datum) (bool, error) {
+			if err := test(ec, row[0]); err != nil {
+				return false, err
+			}
+			return emit(row)
+		})
+	}, nil
+}
+
+func isPopulate(p *builtins.Proc) bool {
+	return p != nil && strings.Contains(p.Src, "_populate_record")
+}
+
+// castByName binds name(value) where the name is that of an enum or a domain. It returns nil if it is not.
+func (b *Binder) castByName(n *ast.FuncCall, arg expr.Expr) (expr.Expr, error) {
+	t, _, err := TypeNameIn(b.opts.Env, &ast.TypeName{Names: n.Funcname})
+	if pe, ok := errors.AsType[*pgerror.Error](err); ok && pe.Code == pgerrcode.UndefinedObject {
+		return nil, nil
+	}
+	if err != nil || !t.IsEnum() && !t.IsDomain() {
+		return nil, err
+	}
+	if b.opts.Uses != nil { // a pinned name would be taken for a function's
+		return nil, b.unsupported(n.Location, "in a definition, a cast that is written as a function call")
+	}
+	e, _, err := b.coerce(arg, t, -1, explicit, n.Location)
+	return e, err
 }

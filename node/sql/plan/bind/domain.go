@@ -31,34 +31,61 @@ func (b *Binder) toDomain(e expr.Expr, domain types.OID, ctx castContext, loc in
 	return e, true, err
 }
 
-// inDomain adds the checks of a domain (0: none) to a value of its base type.
+// inDomain adds the checks of a domain (0: none) to a value of its base type. If that is composite, it also adds those
+// of the domains that its fields have.
 func (b *Binder) inDomain(e expr.Expr, domain types.OID, ctx castContext) (expr.Expr, error) {
-	if domain == 0 || b.opts.written && ctx != explicit {
+	if b.opts.written && (ctx != explicit || domain == 0) {
 		return e, nil
 	}
-	test, err := b.domainTest(domain, domain)
-	if err != nil {
-		return nil, err
+	declared := cmp.Or(domain, e.Type())
+	test, err := b.domainTest(declared, declared)
+	if err != nil || test == nil {
+		return e, err
 	}
 	fn := func(ec *builtins.EvalContext, a []types.Datum) (types.Datum, error) { return a[0], test(ec, a[0]) }
-	return &expr.Call{Name: typeName(domain), OID: domain, Cast: castKind(ctx), Fn: fn, Vol: expr.Stable, Args: []expr.Expr{e},
+	return &expr.Call{Name: typeName(declared), OID: declared, Cast: castKind(ctx), Fn: fn, Vol: expr.Stable, Args: []expr.Expr{e},
 		Typ: e.Type(), TMod: e.Mod(), Location: -1}, nil
 }
 
-// maxDomainDepth bounds how many domains lie within each other, also through casts in their checks.
+// maxDomainDepth bounds how many types lie within each other, also through casts in the checks of domains.
 const maxDomainDepth = 64
 
-// domainTest binds the constraints of a domain and of those below it. Errors name the domain shown.
-func (b *Binder) domainTest(domain, shown types.OID) (domainTest, error) {
+// domainTest binds the constraints of all domains within a type. It returns nil if there are no domains. Errors about
+// the value as a whole name the type shown.
+func (b *Binder) domainTest(t, shown types.OID) (test domainTest, err error) {
+	element, key := t.Element(), [2]types.OID{t, shown}
+	if !element.IsDomain() && !element.IsComposite() {
+		return nil, nil
+	}
+	if test, ok := b.domainTests[key]; ok {
+		return test, nil
+	}
 	b.domains++
 	defer func() { b.domains-- }()
-	if b.domains > maxDomainDepth {
-		return nil, b.errorf(-1, pgerrcode.StatementTooComplex, "more than %d domains lie within each other", maxDomainDepth)
+	switch {
+	case b.domains > maxDomainDepth:
+		err = b.errorf(-1, pgerrcode.StatementTooComplex, "more than %d types lie within each other", maxDomainDepth)
+	case element != t:
+		if test, err = b.domainTest(element, element); test != nil {
+			test = eachElement(test)
+		}
+	case t.IsComposite():
+		test, err = b.fieldsTest(t)
+	default:
+		test, err = b.constraintsTest(t, shown)
 	}
-	if element := domain.Element(); element != domain {
-		test, err := b.domainTest(element, element)
-		return eachElement(test), err
+	if err != nil {
+		return nil, err
 	}
+	if b.domainTests == nil {
+		b.domainTests = map[[2]types.OID]domainTest{}
+	}
+	b.domainTests[key] = test
+	return test, nil
+}
+
+// constraintsTest binds the constraints of a domain and of those below it.
+func (b *Binder) constraintsTest(domain, shown types.OID) (domainTest, error) {
 	d, err := b.opts.Env.Define(domain)
 	if err != nil {
 		return nil, err
@@ -67,11 +94,9 @@ func (b *Binder) domainTest(domain, shown types.OID) (domainTest, error) {
 	if d.NotNull {
 		tests = append(tests, notNullTest(shown))
 	}
-	if d.Base.Domain != 0 {
-		below, err := b.domainTest(d.Base.Domain, shown)
-		if err != nil {
-			return nil, err
-		}
+	if below, err := b.domainTest(cmp.Or(d.Base.Domain, d.Base.OID), shown); err != nil {
+		return nil, err
+	} else if below != nil {
 		tests = append(tests, below)
 	}
 	for _, k := range slices.SortedFunc(slices.Values(d.Checks), func(a, b types.Check) int { return cmp.Compare(a.Name, b.Name) }) {
@@ -81,6 +106,36 @@ func (b *Binder) domainTest(domain, shown types.OID) (domainTest, error) {
 		}
 		tests = append(tests, test)
 	}
+	return allOf(tests), nil
+}
+
+// fieldsTest is domainTest for a composite type.
+func (b *Binder) fieldsTest(t types.OID) (domainTest, error) {
+	d, err := b.opts.Env.Define(t)
+	if err != nil {
+		return nil, err
+	}
+	var tests []domainTest
+	for i, f := range d.Fields {
+		declared := cmp.Or(f.Type.Domain, f.Type.OID)
+		if test, err := b.domainTest(declared, declared); err != nil {
+			return nil, err
+		} else if test != nil {
+			tests = append(tests, func(ec *builtins.EvalContext, v types.Datum) error {
+				if v.IsNull() || i >= len(v.Record().Values) {
+					return nil
+				}
+				return test(ec, v.Record().Values[i])
+			})
+		}
+	}
+	if tests == nil {
+		return nil, nil
+	}
+	return allOf(tests), nil
+}
+
+func allOf(tests []domainTest) domainTest {
 	return func(ec *builtins.EvalContext, v types.Datum) error {
 		for _, test := range tests {
 			if err := test(ec, v); err != nil {
@@ -88,7 +143,7 @@ func (b *Binder) domainTest(domain, shown types.OID) (domainTest, error) {
 			}
 		}
 		return nil
-	}, nil
+	}
 }
 
 func eachElement(test domainTest) domainTest {
@@ -169,14 +224,13 @@ func (b *Binder) domainDefault(a *catalog.Column) (expr.Expr, error) {
 func (b *Binder) domainChecks(attrs []*catalog.Column, row []logical.Column, positions []int) ([]logical.Check, error) {
 	var out []logical.Check
 	for _, i := range positions {
-		if attrs[i].Type.Domain == 0 {
-			continue
-		}
 		e, err := b.inDomain(row[i].Ref(), attrs[i].Type.Domain, assignment)
 		if err != nil {
 			return nil, err
 		}
-		out = append(out, logical.Check{Cond: &expr.Or{Args: []expr.Expr{&expr.IsNull{Arg: e}, boolConst(true)}}})
+		if _, checked := e.(*expr.Call); checked {
+			out = append(out, logical.Check{Cond: &expr.Or{Args: []expr.Expr{&expr.IsNull{Arg: e}, boolConst(true)}}})
+		}
 	}
 	return out, nil
 }

@@ -1,6 +1,7 @@
 package bind
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -313,6 +314,12 @@ func (b *Binder) rangeFunction(v *ast.RangeFunction, outer *scope, left []*nsIte
 				n.Funcs = append(n.Funcs, fn)
 			}
 			alias = "unnest"
+			continue
+		}
+		if fn, err := b.jsonRecords(sc, l[0].GetFuncCall(), defs); err != nil {
+			return nil, nil, err
+		} else if fn != nil {
+			n.Funcs, alias = append(n.Funcs, fn), cmp.Or(alias, fn.Name)
 			continue
 		}
 		fn, name, err := b.tableFunction(sc, l[0])

@@ -241,7 +241,11 @@ func (b *Binder) call(name string, c *candidate, args []expr.Expr, result types.
 	if err != nil {
 		return nil, err
 	}
-	return b.fold(&expr.Call{Name: name, OID: c.oid, Fn: fn, Strict: c.strict, Vol: c.vol, Args: args, Typ: result, TMod: -1, Location: loc}), nil
+	e := b.fold(&expr.Call{Name: name, OID: c.oid, Fn: fn, Strict: c.strict, Vol: c.vol, Args: args, Typ: result, TMod: -1, Location: loc})
+	if result.IsComposite() && isPopulate(c.proc) {
+		return b.inDomain(e, 0, implicit)
+	}
+	return e, nil
 }
 
 // setReturning registers a set-returning function of a SELECT list.
@@ -270,6 +274,11 @@ func (b *Binder) setFunc(name string, c *candidate, args []expr.Expr, result typ
 		return nil, err
 	}
 	fn := setFunction(c.proc)
+	if fn == nil {
+		if fn, err = b.populateSet(c.proc, result); err != nil {
+			return nil, err
+		}
+	}
 	if fn == nil {
 		return nil, b.errorf(loc, pgerrcode.FeatureNotSupported, "function %s is not supported", name)
 	}
@@ -353,6 +362,8 @@ func (b *Binder) resolveFunction(n *ast.FuncCall, name string, args []expr.Expr)
 			if e, ok, err := b.coerce(args[0], ty.OID, -1, explicit, n.Location); err != nil || ok {
 				return nil, e, err
 			}
+		} else if e, err := b.castByName(n, args[0]); err != nil || e != nil {
+			return nil, e, err
 		}
 	}
 	return nil, nil, b.noFunction(n, strings.Join(names(n.Funcname), "."), args, all)

@@ -339,7 +339,11 @@ func (b *Binder) typeCast(x *exprCtx, n *ast.TypeCast) (expr.Expr, error) {
 		}
 		return b.withMod(e, t, mod, explicit), nil
 	}
-	return b.mustCoerce(e, t, mod, explicit, loc)
+	_, fieldByField := e.(*expr.Row)
+	if e, err = b.mustCoerce(e, t, mod, explicit, loc); err != nil || fieldByField || !t.Element().IsComposite() {
+		return e, err
+	}
+	return b.inDomain(e, 0, explicit)
 }
 
 // collate accepts the collations that order bytes, which is how Atoll orders all text.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -136,6 +137,7 @@ func (d *viewDefinition) pinned(name []*ast.Node, loc int32) []*ast.Node {
 }
 
 // rewriteConstant writes a relation's name as its ID, and a time so that it means the same later and in other zones.
+// It pins enum values.
 func (d *viewDefinition) rewriteConstant(n *ast.Node) {
 	c := n.GetAConst()
 	if cast := n.GetTypeCast(); cast != nil && slices.Contains(names(cast.TypeName.Names), "regclass") {
@@ -144,6 +146,9 @@ func (d *viewDefinition) rewriteConstant(n *ast.Node) {
 	value := d.literals[c.GetLocation()]
 	if c.GetSval() == nil || value == nil {
 		return
+	}
+	if text := types.Text(value.Typ, value.Val, nil); value.Typ.IsUser() && strings.Contains(text, types.PinnedValuePrefix) {
+		c.GetSval().Sval = text
 	}
 	switch value.Typ {
 	case types.OIDRegClass:

@@ -314,7 +314,12 @@ func (e *Field) Eval(c *Ctx, row []types.Datum) (types.Datum, error) {
 	if err != nil || v.IsNull() {
 		return types.Null, err
 	}
-	return v.Record().Values[e.N], nil
+	r := v.Record()
+	// A variable or a parameter may hold a value from before its composite type changed.
+	if e.N >= len(r.Values) || r.Types[e.N] != e.Typ && !r.Values[e.N].IsNull() && e.Arg.Type().IsComposite() {
+		return types.Null, pgerror.New(pgerrcode.DatatypeMismatch, "attribute %d of type %s has wrong type", e.N+1, types.TypeName(e.Arg.Type()))
+	}
+	return r.Values[e.N], nil
 }
 
 // SimpleCase is CASE operand WHEN value. Cmp[i] compares the operand and Values[i] (its
