@@ -7,6 +7,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -58,6 +59,7 @@ type conn struct {
 
 	mu      sync.Mutex // guards notices, which a session may raise at any time
 	notices []pgproto3.BackendMessage
+	waiting waitingNotices
 	noticed atomic.Bool                   // notices is not empty
 	leaving atomic.Pointer[pgerror.Error] // why the connection ends, unless its client says so
 	watch   hangUpWatch
@@ -281,26 +283,52 @@ func (c *conn) open(msg *pgproto3.StartupMessage) error {
 
 // ParameterStatus implements Notifier.
 func (c *conn) ParameterStatus(name, value string) {
-	c.notify(&pgproto3.ParameterStatus{Name: name, Value: value})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.notices) == 0 {
+		c.waiting = waitingNotices{}
+	}
+	// A routine can change a setting without end. Only the last value counts.
+	if i := slices.IndexFunc(c.waiting.statuses, func(m *pgproto3.ParameterStatus) bool { return m.Name == name }); i >= 0 {
+		c.waiting.statuses[i].Value = value
+		return
+	}
+	m := &pgproto3.ParameterStatus{Name: name, Value: value}
+	c.waiting.statuses, c.notices = append(c.waiting.statuses, m), append(c.notices, m)
+	c.noticed.Store(true)
 }
+
+// waitingNotices describes conn.notices while that is not empty.
+type waitingNotices struct {
+	bytes    int
+	statuses []*pgproto3.ParameterStatus
+}
+
+// maxNoticeBytes bounds the notices that wait for the next message; the rest is dropped. Each counts noticeBytes
+// beside its texts.
+const (
+	maxNoticeBytes = 16 << 20
+	noticeBytes    = 256
+)
 
 // Notice implements Notifier.
 func (c *conn) Notice(n *frontend.Notice) {
-	c.notify(&pgproto3.NoticeResponse{Severity: n.Severity, SeverityUnlocalized: n.Severity, Code: n.Code,
-		Message: n.Message, Detail: n.Detail, Hint: n.Hint, Where: n.Where, SchemaName: n.Schema,
-		TableName: n.Table, ColumnName: n.Column, DataTypeName: n.DataType, ConstraintName: n.Constraint})
-}
-
-// maxNotices bounds what one statement may raise; the rest is dropped.
-const maxNotices = 1000
-
-func (c *conn) notify(m pgproto3.BackendMessage) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.notices) < maxNotices {
-		c.notices = append(c.notices, m)
-		c.noticed.Store(true)
+	if len(c.notices) == 0 {
+		c.waiting = waitingNotices{}
 	}
+	if c.waiting.bytes >= maxNoticeBytes {
+		return
+	}
+	c.waiting.bytes += noticeBytes
+	for _, text := range []string{n.Message, n.Detail, n.Hint, n.Where, n.Schema, n.Table, n.Column, n.DataType, n.Constraint} {
+		c.waiting.bytes += len(text)
+	}
+	c.notices = append(c.notices, &pgproto3.NoticeResponse{Severity: n.Severity, SeverityUnlocalized: n.Severity, Code: n.Code,
+		Message: n.Message, Detail: n.Detail, Hint: n.Hint, Where: n.Where, SchemaName: n.Schema,
+		TableName: n.Table, ColumnName: n.Column, DataTypeName: n.DataType, ConstraintName: n.Constraint})
+	c.noticed.Store(true)
 }
 
 // drainNotices puts what the session raised before the next message.

@@ -317,7 +317,7 @@ func (c *compiler) newName() (token, error) {
 	case c.names.local(t.text) != nil:
 		return t, c.near(t, "duplicate declaration")
 	}
-	return t, nil
+	return t, c.checkShadowing(t)
 }
 
 func (c *compiler) aliasDeclaration(name token) error {

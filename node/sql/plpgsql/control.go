@@ -325,8 +325,11 @@ func (s *forRows) over(f *frame, b bound) (next flow, err error) {
 		}
 		return nil
 	}
+	if b.info.Writes {
+		defer f.forbidCommit(errWritingLoop)()
+	}
 	var failure error
-	if b.info.Writes || s.ends && f.mayCommit() {
+	if b.info.Writes || s.ends && f.refuseCommit() == nil {
 		failure = f.buffered(b, each)
 	} else {
 		_, failure = b.st.Run(f.ctx, b, 0, each)

@@ -156,7 +156,7 @@ func (s *forCursor) run(f *frame) (next flow, err error) {
 	if err != nil {
 		return goesOn, err
 	}
-	if s.ends && f.mayCommit() { // a cursor would end with its transaction
+	if s.ends && f.refuseCommit() == nil { // a cursor would end with its transaction
 		return (&forRows{loop: s.loop, to: target{row: s.row}}).over(f, b)
 	}
 	before := f.slots[s.cursor.slot].value

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/jackc/pgerrcode"
+
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
@@ -28,6 +30,7 @@ type frame struct {
 	rowCount int64
 	handling *pgerror.Error // in a handler: its error
 	located  *pgerror.Error // has this call's CONTEXT line already
+	noCommit error          // see forbidCommit
 	returns  *Type          // the result type
 	result   value
 	emit     func(types.Datum) error
@@ -134,5 +137,27 @@ func (f *frame) trace(e *pgerror.Error) {
 
 func (f *frame) setFound(found bool) { f.slots[f.r.found.slot].d = types.NewBool(found) }
 
-// mayCommit reports whether this call and all around it may end the transaction.
-func (f *frame) mayCommit() bool { return f == nil || f.r.def.MayCommit && f.caller.mayCommit() }
+var (
+	errTermination = pgerror.New(pgerrcode.InvalidTransactionTermination, "invalid transaction termination")
+	errWritingLoop = pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "cannot perform transaction commands inside a cursor loop that is not read-only")
+)
+
+// refuseCommit returns why the transaction can't end now, or nil if this call and all around it allow that.
+func (f *frame) refuseCommit() error {
+	for ; f != nil; f = f.caller {
+		if !f.r.def.MayCommit {
+			return errTermination
+		}
+		if f.noCommit != nil {
+			return f.noCommit
+		}
+	}
+	return nil
+}
+
+// forbidCommit makes COMMIT and ROLLBACK fail until the caller calls allow.
+func (f *frame) forbidCommit(why error) (allow func()) {
+	outer := f.noCommit
+	f.noCommit = why
+	return func() { f.noCommit = outer }
+}

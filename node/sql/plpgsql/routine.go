@@ -56,10 +56,12 @@ func Check(ctx context.Context, h Host, def Definition) error {
 	return err
 }
 
+// inlineName is what errors call a DO block.
+const inlineName = "inline_code_block"
+
 // Do runs the body of a DO statement. The position of a syntax error is the internal one.
 func Do(ctx context.Context, h Host, body string) error {
-	const name = "inline_code_block"
-	r, err := compile(ctx, h, Definition{Name: name, Signature: name, Body: body, Result: *builtin(types.OIDVoid), MayCommit: true}, true)
+	r, err := compile(ctx, h, Definition{Name: inlineName, Signature: inlineName, Body: body, Result: *builtin(types.OIDVoid), MayCommit: true}, true)
 	if err != nil {
 		return err
 	}
@@ -252,7 +254,7 @@ func (s *returnQuery) run(f *frame) (flow, error) {
 		want = []Field{{Type: *f.returns}}
 	}
 	if row == nil {
-		return goesOn, b.notQuery()
+		return goesOn, b.q.failed(pgerror.New(pgerrcode.SyntaxError, "%s query does not return tuples", b.command()), true)
 	}
 	if want != nil {
 		if err := sameColumns(row.oids(), want, "structure of query does not match function result type"); err != nil {

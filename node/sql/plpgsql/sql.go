@@ -38,7 +38,11 @@ func (s *sqlStatement) run(f *frame) (flow, error) {
 	}
 	changes := n.GetInsertStmt() != nil || n.GetUpdateStmt() != nil || n.GetDeleteStmt() != nil
 	if s.into != nil {
-		err = f.runInto(b, s.into, changes, "Make sure the query returns a single row, or use LIMIT 1.")
+		second := extraErrors
+		if !changes && !s.into.strict {
+			second = extraCheck(f.host, "too_many_rows")
+		}
+		err = f.runInto(b, s.into, second, "Make sure the query returns a single row, or use LIMIT 1.")
 	} else if err = f.discard(b); err == nil && b.info.Row != nil {
 		e := pgerror.New(pgerrcode.SyntaxError, "query has no destination for result data")
 		if n.GetSelectStmt() != nil {
@@ -72,33 +76,41 @@ func (f *frame) discard(b bound) error {
 	return err
 }
 
-// runInto runs a statement and assigns its first row. If single is set, a second row is an error with the given hint.
-func (f *frame) runInto(b bound, to *into, single bool, hint string) error {
+// runInto runs a statement and assigns its first row. second says what a second row is, as extraCheck does.
+func (f *frame) runInto(b bound, to *into, second, hint string) error {
 	limit := int64(1)
-	if single = single || to.strict; single {
+	if second != "" {
 		limit = 2
 	}
 	row, n, err := f.firstRow(b, limit)
-	var e *pgerror.Error
 	switch {
 	case err != nil:
-		return err
 	case b.info.Row == nil:
-		return pgerror.New(pgerrcode.SyntaxError, "INTO used with a command that cannot return data")
+		err = errNoRows()
 	case n == 0 && to.strict:
-		e = pgerror.New(pgerrcode.NoDataFound, "query returned no rows")
-	case n > 1 && single:
-		e = pgerror.New(pgerrcode.TooManyRows, "query returned more than one row").WithHint("%s", hint)
-	default:
-		f.rowCount = n
-		return f.assignRow(to.target, b.info.Row, row)
+		err = f.reportRows(b, extraErrors, pgerror.New(pgerrcode.NoDataFound, "query returned no rows"))
+	case n > 1 && second != "":
+		err = f.reportRows(b, second, pgerror.New(pgerrcode.TooManyRows, "query returned more than one row").WithHint("%s", hint))
 	}
+	if err != nil {
+		return err
+	}
+	f.rowCount = n
+	return f.assignRow(to.target, b.info.Row, row)
+}
+
+func errNoRows() error {
+	return pgerror.New(pgerrcode.SyntaxError, "INTO used with a command that cannot return data")
+}
+
+// reportRows reports a wrong number of rows.
+func (f *frame) reportRows(b bound, setting string, e *pgerror.Error) (err error) {
 	if f.r.printParams && len(b.inputs) > 0 {
 		if e.Detail, err = f.parameters(b); err != nil {
 			return err
 		}
 	}
-	return e
+	return report(f.host, setting, e)
 }
 
 // parameters prints a statement's arguments, for #print_strict_params.
@@ -198,8 +210,15 @@ func (f *frame) bindSource(src source) (bound, error) {
 
 // notQuery is the error for a statement that returns no rows where some are needed.
 func (b bound) notQuery() error {
-	word, _, _ := strings.Cut(strings.Join(strings.Fields(b.q.st.Text()), " "), " ")
-	return pgerror.New(pgerrcode.InvalidCursorDefinition, "cannot open %s query as cursor", strings.ToUpper(word))
+	return pgerror.New(pgerrcode.InvalidCursorDefinition, "cannot open %s query as cursor", b.command())
+}
+
+// command names the statement in errors.
+func (b bound) command() string {
+	if b.q.st.Node.GetSelectStmt().GetIntoClause() != nil {
+		return "SELECT INTO"
+	}
+	return strings.ToUpper(strings.Fields(b.q.st.Text())[0])
 }
 
 type execute struct {
@@ -213,9 +232,10 @@ func (s *execute) run(f *frame) (flow, error) {
 	if err != nil {
 		return goesOn, err
 	}
+	defer f.forbidCommit(errTermination)()
 	f.rowCount = 0
 	if len(list) == 0 && s.into != nil {
-		return goesOn, pgerror.New(pgerrcode.SyntaxError, "INTO used with a command that cannot return data")
+		return goesOn, errNoRows()
 	}
 	for i, q := range list {
 		to := s.into
@@ -245,7 +265,10 @@ func (f *frame) executeOne(q *query, slots []slot, to *into) error {
 		return f.discard(b)
 	}
 	b.info.Writes = true // EXECUTE runs a query to its end
-	return f.runInto(b, to, false, "")
+	if to.strict {
+		return f.runInto(b, to, extraErrors, "")
+	}
+	return f.runInto(b, to, "", "")
 }
 
 // call is CALL or DO.
@@ -299,8 +322,8 @@ type endTransaction struct {
 }
 
 func (s *endTransaction) run(f *frame) (flow, error) {
-	if !f.mayCommit() {
-		return goesOn, pgerror.New(pgerrcode.InvalidTransactionTermination, "invalid transaction termination")
+	if err := f.refuseCommit(); err != nil {
+		return goesOn, err
 	}
 	return goesOn, f.host.SQL.EndTransaction(f.ctx, s.commit, s.chain)
 }

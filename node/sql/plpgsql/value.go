@@ -115,6 +115,9 @@ func (f *frame) rowAs(to, from *Type, row []types.Datum) (value, error) {
 	if to.Fields == nil {
 		return f.checkedRow(from, slices.Clone(row))
 	}
+	if err := f.checkWidth(len(row), len(to.Fields)); err != nil {
+		return value{}, err
+	}
 	values := make([]types.Datum, len(to.Fields))
 	for i := range values {
 		v, err := f.convert(column(from, row, i), &to.Fields[i].Type)
@@ -250,6 +253,10 @@ type target struct {
 func (f *frame) assignRow(to target, t *Type, row []types.Datum) error {
 	if row == nil {
 		row = make([]types.Datum, len(t.Fields))
+	} else if to.row == nil {
+		if err := f.checkWidth(len(row), len(to.list)); err != nil {
+			return err
+		}
 	}
 	if to.row != nil {
 		v, err := f.rowAs(f.slots[to.row.slot].declared, t, row)

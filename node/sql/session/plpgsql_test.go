@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgerrcode"
 	"github.com/stretchr/testify/require"
 
+	"github.com/atolldb/atoll/node/pgwire"
 	"github.com/atolldb/atoll/node/txn"
 )
 
@@ -23,6 +24,7 @@ func collide(a, b *testClient, sql string) error {
 // SAFETY S14: a handler that took a conflict for an ordinary error would lose the update.
 func TestHandlersAndConflicts(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *testCluster) {
+		c.nodes[0].engine.cfg.ToPG = pgwire.ToPG
 		a, b := c.nodes[0].connect(), c.nodes[1].connect()
 		a.run("CREATE TABLE t (id int PRIMARY KEY, v int)")
 		a.run("INSERT INTO t VALUES (1, 0), (2, 0)")
@@ -44,6 +46,7 @@ func TestHandlersAndConflicts(t *testing.T) {
 		err = collide(a, b, `DO $$ BEGIN
 			UPDATE t SET v = v + 1 WHERE id = 2;
 			COMMIT;
+			PERFORM v FROM t;
 			UPDATE t SET v = v + 1 WHERE id = 1;
 		END $$`)
 		require.True(t, txn.IsRetryable(err), "the client gets the conflict, not %v", err)

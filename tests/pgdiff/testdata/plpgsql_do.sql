@@ -282,3 +282,15 @@ ROLLBACK;
 BEGIN READ ONLY;
 DO $$ BEGIN INSERT INTO steps VALUES (1); END $$;
 ROLLBACK;
+DO $$ BEGIN EXECUTE 'DO ''BEGIN COMMIT; END'''; END $$;
+DO $$ DECLARE r record; BEGIN FOR r IN DELETE FROM steps RETURNING n LOOP ROLLBACK; END LOOP; END $$;
+
+-- The extra checks.
+SET plpgsql.extra_warnings = 'all';
+DO $$ DECLARE a int; b int; BEGIN SELECT n INTO a, b FROM steps; END $$;
+CREATE FUNCTION shadows(a int) RETURNS void LANGUAGE plpgsql AS $$ DECLARE a int; BEGIN END $$;
+SET plpgsql.extra_errors = 'too_many_rows';
+DO $$ DECLARE a int; BEGIN SELECT n INTO a FROM steps; END $$;
+
+-- Many notices.
+DO $$ BEGIN FOR i IN 1..3000 LOOP RAISE WARNING '%', i; END LOOP; END $$;
