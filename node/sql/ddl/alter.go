@@ -24,6 +24,7 @@ type alteration struct {
 	primary bool                                                          // the primary index is rebuilt
 
 	validate []catalog.ID // foreign keys and deferrable unique keys to be verified
+	rebuild  []catalog.ID // indexes to be built again in any case
 }
 
 // newAlteration begins to change a table that is locked.

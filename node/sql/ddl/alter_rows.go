@@ -87,7 +87,7 @@ func (a *alteration) plan(ctx context.Context) (*rewrite, error) {
 
 // stale reports whether an index's entries change.
 func (a *alteration) stale(before, ix *catalog.Index) bool {
-	if !slices.Equal(before.Suffix, ix.Suffix) || !slices.Equal(before.Stored, ix.Stored) {
+	if !slices.Equal(before.Suffix, ix.Suffix) || !slices.Equal(before.Stored, ix.Stored) || slices.Contains(a.rebuild, ix.ID) {
 		return true
 	}
 	for id := range a.convert {

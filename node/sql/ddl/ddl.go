@@ -157,7 +157,7 @@ func statement(n *ast.Node) (runner, string, bool) {
 	case *ast.Node_ClusterStmt:
 		return func(x *Executor, ctx context.Context) error { return x.maintain(ctx, s.ClusterStmt.Relation) }, "CLUSTER", true
 	case *ast.Node_ReindexStmt:
-		return func(x *Executor, ctx context.Context) error { return x.maintain(ctx, s.ReindexStmt.Relation) }, "REINDEX", true
+		return func(x *Executor, ctx context.Context) error { return x.reindex(ctx, s.ReindexStmt.Relation) }, "REINDEX", true
 	case *ast.Node_AlterDefaultPrivilegesStmt:
 		return unsupported("ALTER DEFAULT PRIVILEGES is not supported yet"), "", true
 	case *ast.Node_ViewStmt:
