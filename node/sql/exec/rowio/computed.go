@@ -20,12 +20,8 @@ import (
 // firstExprID is the column ID of an index's first expression in the values of entries. No column has it.
 const firstExprID = 20000
 
-// EncodeKeys returns the keys of a row's entries in ascending order: one, or any number in an inverted index.
+// EncodeKeys returns the keys of a row's entries in an inverted index, in ascending order.
 func (c *IndexCodec) EncodeKeys(row []types.Datum) ([]keys.Key, error) {
-	if !c.Index.Inverted() {
-		key, err := c.EncodeKey(row)
-		return []keys.Key{key}, err
-	}
 	var suffix []byte
 	for _, k := range c.suffix {
 		var err error
@@ -116,6 +112,10 @@ func codecOf(t *catalog.Table, ix *catalog.Index) (*IndexCodec, error) {
 
 // EncodeEntries returns the keys of the entries for a row of an index, and the value that all of them have.
 func (RowCodec) EncodeEntries(t *catalog.Table, ix *catalog.Index, row []types.Datum) ([]keys.Key, []byte, error) {
+	if !ix.Inverted() {
+		key, value, err := EncodeEntry(t, ix, row)
+		return []keys.Key{key}, value, err
+	}
 	ic, err := codecOf(t, ix)
 	if err != nil {
 		return nil, nil, err

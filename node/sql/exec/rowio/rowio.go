@@ -378,7 +378,7 @@ func DecodeRow(t *catalog.Table, key keys.Key, value []byte) ([]types.Datum, err
 	return out, v.(*Reader).Decode(key, value, out)
 }
 
-// EncodeEntry returns the entry of a plain index for a row with a value for each of table.Columns.
+// EncodeEntry returns the entry of an index that is not inverted, for a row as EncodeKey takes it.
 func EncodeEntry(t *catalog.Table, ix *catalog.Index, row []types.Datum) (keys.Key, []byte, error) {
 	ic, err := codecOf(t, ix)
 	if err != nil {
