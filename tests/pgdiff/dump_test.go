@@ -35,6 +35,11 @@ CREATE UNIQUE INDEX ON kept (who);
 CREATE MATERIALIZED VIEW a_kept AS SELECT who, name FROM kept;
 ALTER TABLE shop."Order" RENAME customer TO buyer; ALTER TABLE shop."Order" ADD customer int, ADD name text;
 COMMENT ON TABLE plain IS 'what''s plain';
+CREATE EXTENSION citext; CREATE EXTENSION pg_trgm SCHEMA shop; CREATE EXTENSION "uuid-ossp";
+CREATE TABLE member (mail citext PRIMARY KEY CHECK (mail <> 'root'), id uuid DEFAULT uuid_generate_v4(), bio text, words tsvector GENERATED ALWAYS AS (to_tsvector('english', bio)) STORED);
+CREATE INDEX ON member USING gin (bio shop.gin_trgm_ops, words);
+INSERT INTO member (mail, bio) VALUES ('Ann@Example', 'likes dumps'), ('bob', 'likes dumps');
+CREATE VIEW ann AS SELECT mail, words FROM member WHERE mail = 'ANN@example' AND mail LIKE 'ann%' AND mail IN ('ann@example', 'x') AND bio OPERATOR(shop.%) 'like dump';
 CREATE ROLE lender; CREATE ROLE borrower;
 GRANT SELECT ON plain TO lender WITH GRANT OPTION;
 SET ROLE lender; GRANT SELECT ON plain TO borrower;`
@@ -44,6 +49,7 @@ const content = `SELECT (SELECT md5(string_agg(c::text, '' ORDER BY id)) FROM sh
 	|| (SELECT string_agg(indexdef, '' ORDER BY indexname) FROM pg_indexes WHERE schemaname IN ('shop', 'public'))
 	|| (SELECT string_agg(pg_get_constraintdef(oid), '; ' ORDER BY conname) FROM pg_constraint WHERE contype = 'f')
 	|| (SELECT md5(string_agg(to_json(v)::text, '' ORDER BY who)) FROM shop.totals v) || (SELECT string_agg(to_json(k)::text, '') FROM a_kept k)
+	|| coalesce((SELECT ann::text FROM ann), 'nobody')
 	|| (SELECT relacl::text FROM pg_class WHERE relname = 'plain')`
 
 // TestDumps dumps a database of each server in every format and restores it in both.

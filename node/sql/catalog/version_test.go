@@ -9,6 +9,7 @@ import (
 	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/catalog/catalogtest"
+	"github.com/atolldb/atoll/node/sql/types"
 )
 
 func TestNewDescriptorsWaitForTheClusterVersion(t *testing.T) {
@@ -25,6 +26,8 @@ func TestNewDescriptorsWaitForTheClusterVersion(t *testing.T) {
 	}
 	partial := &catalog.Table{Indexes: []catalog.Index{{Predicate: "true"}}}
 	require.ErrorContains(t, create(partial), "a partial index needs cluster version 3, and version 2 is active")
+	searched := &catalog.Table{Columns: []catalog.Column{{Type: catalog.TypeRef{OID: types.OIDTSVector}}}}
+	require.ErrorContains(t, create(searched), "tsvector needs cluster version 3")
 	active = clusterversion.SQLObjects
 	require.NoError(t, create(partial))
 }

@@ -24,7 +24,7 @@ SELECT id, (SELECT count(*) FROM w b WHERE b.t = a.c::text), (SELECT a.c::text) 
 SELECT id, c LIKE 'a%', c NOT LIKE 'É_', c ILIKE 'A', c ~ '^a', c !~ 'B', c ~* 'a', c LIKE 'a%'::text, t LIKE 'a%'::citext, c SIMILAR TO 'a%', c || 'x', upper(c), length(c), c::char(3), c::varchar, to_jsonb(c) FROM w;
 SELECT strpos('aBc'::citext, 'b'), replace('aBcb.'::citext, 'b.', 'x'), split_part('aXbxc'::citext, 'x', 2), split_part('a'::citext, 'x', 2), translate('aBcb'::citext, 'b', 'x'), regexp_replace('aBb'::citext, 'b', 'x'), regexp_replace('aBb'::citext, 'b', 'x', 'gc'), regexp_match('aB'::citext, '(b)'), regexp_split_to_array('aXb'::citext, 'x'), replace('aB', 'b', 'x');
 SELECT regexp_matches('aBb'::citext, 'b', 'g'), regexp_split_to_table('aXb'::citext, 'x');
-SELECT true::citext, 12::citext, '12'::citext::int, 'a  '::char(3)::citext, citext('Ab'), citext('Ab'::text), coalesce(NULL::citext, 'a') = 'A', pg_typeof(coalesce('a'::citext, 'b'::text))::text;
+SELECT citext_smaller('a', 'A'), citext_smaller('a', 'B'), citext_larger('a', 'A'), citext_larger('B', 'a'), true::citext, 12::citext, '12'::citext::int, 'a  '::char(3)::citext, citext('Ab'), citext('Ab'::text), coalesce(NULL::citext, 'a') = 'A', pg_typeof(coalesce('a'::citext, 'b'::text))::text;
 SELECT a = b, a < b, a @> b, a && '{X}', array_position(a, 'B'), array_remove(a, 'A')::text, a::text[] = b::text[], 'B' = ANY (a) FROM (VALUES ('{a,b}'::citext[], '{A,B}'::citext[]), ('{x}', '{Y}')) v(a, b);
 SELECT count(DISTINCT a), count(DISTINCT ROW(a[1], 1)) FROM (VALUES ('{a,b}'::citext[]), ('{A,B}')) v(a);
 -- Keys.
@@ -92,9 +92,13 @@ INSERT INTO member VALUES ('Ann@Example', '(Ann,1)');
 INSERT INTO member VALUES ('no mail');
 INSERT INTO member VALUES ('ANN@example', NULL), ('other@example', '(ANN,1)') ON CONFLICT DO NOTHING;
 CREATE VIEW ann AS SELECT mail, mail LIKE 'ann%' AS alike, mail IN ('ann@example', 'x') AS listed, 'X'::citext AS x FROM member WHERE mail = 'ann@' || 'example' OR mail = 'ANN@EXAMPLE' AND 1 + 1 = 2;
+CREATE MATERIALIZED VIEW anns AS SELECT mail FROM member WHERE nullif(mail, 'ANN@EXAMPLE') IS NULL AND mail NOT IN ('a,b', 'c') AND mail = ANY (SELECT 'ann@example'::citext) AND mail LIKE 'A!nn%' ESCAPE '!';
+CREATE FUNCTION is_bob(a citext) RETURNS bool LANGUAGE sql RETURN a = ('b' || 'ob')::citext AND a <> 'x' || 'y' AND NOT a || 'x' = 'y';
 CREATE UNIQUE INDEX ON was_text ((name::citext)) WHERE name::citext <> 'ROOT';
 SET search_path = '';
 SELECT * FROM pgdiff.ann;
+REFRESH MATERIALIZED VIEW pgdiff.anns;
+SELECT *, pgdiff.is_bob('BOB') FROM pgdiff.anns;
 INSERT INTO pgdiff.member VALUES ('Bob@Example');
 INSERT INTO pgdiff.was_text VALUES ('root'), ('Root'), ('ANN') ON CONFLICT DO NOTHING;
 SELECT pg_get_indexdef(indexrelid) FROM pg_index WHERE indrelid = 'pgdiff.was_text'::regclass AND NOT indisprimary;

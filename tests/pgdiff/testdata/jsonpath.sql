@@ -31,6 +31,7 @@ SELECT jsonb_path_match('1', '$');
 SELECT jsonb_path_query_array(j, '$[*].datetime()'), jsonb_path_query_array(j, '$[*].datetime().type()'), jsonb_path_query_array_tz(j, '$[*] ? (@.datetime() > "2017-03-10 10:00:00+01".datetime())')
 FROM (VALUES ('["2017-03-10", "2017-03-11", "12:34:56", "12:34:56.5+03", "2017-03-10 12:34:56", "2017-03-10T12:34:56.789-03:10", "2017-03-10 12:34:56 +5"]'::jsonb)) v(j);
 SELECT jsonb_path_query('"2017-03-10"', '$.datetime() < "2017-03-10 10:00:00+01".datetime()');
+SELECT jsonb_path_query('"1000000-01-01"', '$.datetime() > "2020-01-01 12:00:00".datetime() && $.datetime() < "1000000-01-02".datetime()');
 SELECT jsonb_path_query('"soon"', '$.datetime()');
 -- differs: templates are not supported
 SELECT jsonb_path_query('"10.03.2017"', '$.datetime("dd.mm.yyyy")');

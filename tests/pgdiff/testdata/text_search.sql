@@ -13,6 +13,7 @@ SELECT 'a)'::tsquery;
 SELECT 'a <20000> b'::tsquery;
 SELECT 'a <-> '::tsquery;
 SELECT 'a:1 b:2'::tsvector || 'b:1A c:3 d', setweight('a:1 b:2 c', 'A'), setweight('a:1 b:2', 'b', '{b,NULL}'), ts_delete('a b c'::tsvector, 'b'), ts_delete('a b c'::tsvector, '{a,c,x}'::text[]), ts_filter('a:1A,2 b:3B c', '{a}'), array_to_tsvector('{b,a,b}'), 'a:16383'::tsvector || 'a:1A b:1B,2A';
+SELECT 'a b'::tsvector @@ ANY ('{x,b}'), 'a b'::tsvector @@ ALL ('{x,b}');
 SELECT * FROM unnest('a:1,2A b'::tsvector);
 SELECT array_to_tsvector('{a,NULL}');
 SELECT 'a'::tsquery && 'b|c', 'a'::tsquery || '', !! 'a&b'::tsquery, 'a'::tsquery <-> 'b', tsquery_phrase('a', 'b', 5), 'a&b'::tsquery @> 'b', 'a'::tsquery <@ 'b', 'a:A'::tsquery = 'a', 'a&(b&c)'::tsquery = 'a&b&c';

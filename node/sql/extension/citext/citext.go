@@ -19,6 +19,7 @@ func Extension() *builtins.Extension {
 			patterns(m)
 			regexFunctions(m)
 			stringFunctions(m)
+			extremes(m)
 		}}
 }
 
@@ -143,4 +144,16 @@ func stringFunctions(m *builtins.Members) {
 		}
 		return translate(ctx, []types.Datum{half, types.NewString(strings.ToUpper(a[1].Str())), a[2]})
 	})
+}
+
+// extremes adds the functions behind min and max. Of equal values they return the second.
+func extremes(m *builtins.Members) {
+	for i, name := range []string{"citext_smaller", "citext_larger"} {
+		m.Func('i', name+"(citext,citext) citext", func(_ *builtins.EvalContext, a []types.Datum) (types.Datum, error) {
+			if types.CompareCIText(a[i], a[1-i]) < 0 {
+				return a[0], nil
+			}
+			return a[1], nil
+		})
+	}
 }

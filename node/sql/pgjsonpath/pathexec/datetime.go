@@ -28,7 +28,7 @@ func (m moment) zoned() bool { return m.typ == types.OIDTimeTZ || m.typ == types
 
 // isoPattern has the groups date, time, and the sign, hours and minutes of an offset.
 var isoPattern = regexp.MustCompile(
-	`^\s*(?:(\d{4,6}-\d\d?-\d\d?)(?:[ T]|$))?(?:((?:[01]?\d|2[0-3]):\d\d?:[0-5]?\d(?:\.\d{1,6})?)\s*(?:([-+ ])(\d\d?)(?::(\d\d?))?)?)?\s*$`)
+	`^\s*(?:(\d{4,7}-\d\d?-\d\d?)(?:[ T]|$))?(?:((?:[01]?\d|2[0-3]):\d\d?:[0-5]?\d(?:\.\d{1,6})?)\s*(?:([-+ ])(\d\d?)(?::(\d\d?))?)?)?\s*$`)
 
 // parseMoment reads the forms of ISO 8601 that .datetime() knows, and returns the text that JSON has for the value.
 func parseMoment(s string) (m moment, shown string, ok bool) {
@@ -49,7 +49,8 @@ func parseMoment(s string) (m moment, shown string, ok bool) {
 		return m, "", false
 	}
 	if m.local, shown = d.Int(), strings.Replace(types.Text(m.typ, d, nil), " ", "T", 1); m.typ == types.OIDDate {
-		m.local *= pgtime.MicrosPerDay
+		days := min(m.local, pgtime.TimestampEndDate+2) // later dates only keep their order
+		m.local = days*pgtime.MicrosPerDay + m.local - days
 	}
 	if parts[3] == "" {
 		return m, shown, true

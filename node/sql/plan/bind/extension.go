@@ -37,7 +37,7 @@ func (b *Binder) extensionIn(schema, name string) (catalog.ID, error) {
 	if !ok {
 		return 0, nil
 	}
-	if schema == "" && (b.st != b.own || b.opts.reread) {
+	if schema == "" && (b.st != b.own || b.opts.Stored || b.opts.reread) {
 		schema = catalog.AnySchema
 	}
 	e, err := cat.ExtensionIn(b.ctx, schema, name)
@@ -163,10 +163,47 @@ func (b *Binder) usesMember(c *candidate, loc int32) {
 	if c.extension == 0 || c.proc.Name == "gen_random_uuid" {
 		return
 	}
-	b.uses(c.extension, loc)
-	if u := b.opts.Uses; c.isOperator && u != nil && b.st == b.own {
+	if c.isOperator {
+		b.usesOperator(c.extension, loc)
+	} else {
+		b.uses(c.extension, loc)
+	}
+}
+
+func (b *Binder) usesOperator(extension catalog.ID, loc int32) {
+	b.uses(extension, loc)
+	if u := b.opts.Uses; u != nil && b.st == b.own {
 		u.operators = append(u.operators, loc)
 	}
+}
+
+// pinOperator pins an operator of an extension in the query of a view. A dump is restored with an empty search path,
+// where citext would compare as text. So LIKE and IN become operators that can name their schema, as in PostgreSQL.
+func (d *viewDefinition) pinOperator(n *ast.A_Expr) {
+	if !slices.Contains(d.uses.operators, n.Location) {
+		return
+	}
+	switch items := n.Rexpr.GetList().GetItems(); n.Kind {
+	case ast.A_Expr_Kind_AEXPR_OP, ast.A_Expr_Kind_AEXPR_OP_ANY, ast.A_Expr_Kind_AEXPR_OP_ALL:
+	case ast.A_Expr_Kind_AEXPR_LIKE, ast.A_Expr_Kind_AEXPR_ILIKE, ast.A_Expr_Kind_AEXPR_SIMILAR:
+		n.Kind = ast.A_Expr_Kind_AEXPR_OP
+	case ast.A_Expr_Kind_AEXPR_IN:
+		if slices.ContainsFunc(items, func(item *ast.Node) bool { return item.GetAConst().GetSval() == nil }) {
+			return
+		}
+		if n.Kind = ast.A_Expr_Kind_AEXPR_OP_ANY; names(n.Name)[0] == "<>" {
+			n.Kind = ast.A_Expr_Kind_AEXPR_OP_ALL
+		}
+		list := make([]types.Datum, len(items))
+		for i, item := range items {
+			list[i] = types.NewString(item.GetAConst().GetSval().Sval)
+		}
+		n.Rexpr = items[0]
+		n.Rexpr.GetAConst().GetSval().Sval = types.Text(types.OIDTextArray, types.NewArray1(types.OIDText, list), nil)
+	default:
+		return
+	}
+	n.Name = d.pinned(n.Name, n.Location)
 }
 
 // operatorText matches an operator, which is its group 1 or 2.
@@ -183,6 +220,7 @@ func (b *Binder) comparable(e expr.Expr, loc int32) (expr.Expr, error) {
 		return e, nil
 	}
 	if id, err := b.extensionIn("", catalog.TypeExtension(e.Type())); id != 0 || err != nil {
+		b.usesOperator(id, loc)
 		return e, err
 	}
 	return b.mustCoerce(e, types.OIDText, -1, implicit, loc)

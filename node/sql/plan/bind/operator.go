@@ -458,6 +458,11 @@ func (b *Binder) anyArray(x *exprCtx, op string, n *ast.A_Expr) (expr.Expr, erro
 		if lt == types.OIDUnknown {
 			lt = types.OIDText
 		}
+		if builtIn := operatorCandidates(op, 2); resolveOperator(builtIn, lt, lt) == nil { // tsvector @@ ANY('{...}')
+			if c := resolveOperator(builtIn, lt, types.OIDUnknown); c != nil && !isPolymorphic(c.args[1]) {
+				lt = c.args[1]
+			}
+		}
 		at := arrayType(lt)
 		if at == 0 {
 			return nil, b.errorf(n.Location, pgerrcode.UndefinedObject, "could not find array type for data type %s", typeName(lt))

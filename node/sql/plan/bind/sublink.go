@@ -69,6 +69,7 @@ func (b *Binder) quantified(x *exprCtx, n *ast.SubLink, q *query, s *expr.Subque
 	op := "="
 	if l := names(n.OperName); len(l) > 0 {
 		op = l[len(l)-1]
+		b.qualifyOperator(l, n.Location)
 	}
 	s.Kind = expr.AnySubquery
 	if n.SubLinkType == ast.SubLinkType_ALL_SUBLINK {

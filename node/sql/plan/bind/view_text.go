@@ -46,7 +46,13 @@ func (d *viewDefinition) rewrite(tree *ast.Node) {
 				}
 			}
 		case *ast.FuncCall:
-			n.Funcname = d.pinned(n.Funcname, n.Location)
+			if !slices.Contains(d.uses.operators, n.Location) { // the call that ESCAPE makes is where LIKE is
+				n.Funcname = d.pinned(n.Funcname, n.Location)
+			}
+		case *ast.A_Expr:
+			d.pinOperator(n)
+		case *ast.SubLink:
+			n.OperName = d.pinned(n.OperName, n.Location)
 		case *ast.TypeName:
 			n.Names = d.pinned(n.Names, n.Location)
 		case *ast.Node:
