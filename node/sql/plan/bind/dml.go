@@ -217,9 +217,16 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 			return v, err
 		}
 		x := &exprCtx{scope: &scope{parent: outer}, clause: "VALUES"}
-		width := len(sel.ValuesLists[0].GetList().GetItems())
-		for _, l := range sel.ValuesLists {
-			items := l.GetList().GetItems()
+		var width int
+		for n, l := range sel.ValuesLists {
+			given, err := b.valuesRow(x, l)
+			if err != nil {
+				return nil, err
+			}
+			items := given.items
+			if n == 0 {
+				width = len(items)
+			}
 			if len(items) != width {
 				return nil, b.errorf(location(l), pgerrcode.SyntaxError, "VALUES lists must all be the same length")
 			}
@@ -238,7 +245,7 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 				if err := identity(a); err != nil {
 					return nil, err
 				}
-				e, err := b.exprFor(x, it, a.Type.OID)
+				e, err := b.valueAt(x, given, i, a.Type.OID)
 				if err != nil {
 					return nil, err
 				}

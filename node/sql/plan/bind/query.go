@@ -291,20 +291,26 @@ func (b *Binder) outputPosition(n *ast.Node, cols []logical.Column, clause strin
 func (b *Binder) values(s *ast.SelectStmt, outer *scope) (*query, error) {
 	sc := &scope{parent: outer}
 	x := &exprCtx{scope: sc, clause: "VALUES"}
-	width := len(s.ValuesLists[0].GetList().GetItems())
 	v := &logical.Values{}
-	locs := make([][]int32, width)
-	for _, l := range s.ValuesLists {
-		items := l.GetList().GetItems()
-		if len(items) != width {
-			return nil, b.errorf(location(l), pgerrcode.SyntaxError, "VALUES lists must all be the same length")
-		}
-		row, rl, err := b.exprList(x, items)
+	var width int
+	var locs [][]int32
+	for n, l := range s.ValuesLists {
+		given, err := b.valuesRow(x, l)
 		if err != nil {
 			return nil, err
 		}
-		for i := range rl {
-			locs[i] = append(locs[i], rl[i])
+		if n == 0 {
+			width, locs = len(given.items), make([][]int32, len(given.items))
+		}
+		if len(given.items) != width {
+			return nil, b.errorf(location(l), pgerrcode.SyntaxError, "VALUES lists must all be the same length")
+		}
+		row := make([]expr.Expr, width)
+		for i, it := range given.items {
+			if row[i], err = b.valueAt(x, given, i, 0); err != nil {
+				return nil, err
+			}
+			locs[i] = append(locs[i], location(it))
 		}
 		v.Rows = append(v.Rows, row)
 	}
