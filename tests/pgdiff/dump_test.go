@@ -27,6 +27,15 @@ ALTER TABLE plain ADD twice int GENERATED ALWAYS AS (a * 2) STORED, ADD UNIQUE N
 CREATE UNIQUE INDEX ON shop.customer (lower(name), (balance + 1) DESC) WHERE email IS NOT NULL;
 CREATE INDEX ON shop.customer USING gin (meta jsonb_path_ops, tags);
 CREATE INDEX ON plain USING hash (b);
+CREATE FUNCTION shop.net(gross numeric, rate numeric DEFAULT 0.19) RETURNS numeric LANGUAGE sql IMMUTABLE STRICT AS 'SELECT gross / (1 + rate)';
+CREATE INDEX ON shop.customer (shop.net(balance, 0.07));
+CREATE PROCEDURE shop.count_orders(INOUT n bigint) LANGUAGE sql SECURITY DEFINER SET search_path = shop, public AS 'SELECT count(*) FROM "Order"';
+CREATE FUNCTION shop.touch() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN NEW.name := NEW.name || TG_ARGV[0]; RETURN NEW; END $$;
+CREATE TRIGGER touch BEFORE INSERT OR UPDATE OF email ON shop.customer FOR EACH ROW WHEN (NEW.balance > 0) EXECUTE FUNCTION shop.touch('!');
+CREATE CONSTRAINT TRIGGER late AFTER UPDATE ON shop.customer INITIALLY DEFERRED FOR EACH ROW WHEN (OLD.* IS DISTINCT FROM NEW.*) EXECUTE FUNCTION shop.touch();
+ALTER TABLE shop.customer DISABLE TRIGGER late;
+COMMENT ON TRIGGER touch ON shop.customer IS 'marks';
+REVOKE ALL ON FUNCTION shop.net FROM PUBLIC;
 ALTER TABLE plain ADD FOREIGN KEY (b) REFERENCES shop.customer (email) MATCH FULL ON DELETE SET NULL (b) INITIALLY DEFERRED NOT VALID;
 CREATE VIEW shop.totals (who) WITH (security_barrier) AS SELECT c.id, name, count(*) AS orders FROM shop.customer c JOIN shop."Order" o ON o.customer = c.id GROUP BY c.id ORDER BY id;
 CREATE VIEW a_first AS SELECT * FROM shop.totals NATURAL JOIN (SELECT a AS who, b FROM plain) p;

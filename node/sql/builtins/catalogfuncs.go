@@ -47,6 +47,7 @@ func catalogFuncs(r *registry) {
 	sizeFuncs(r)
 	nameFuncs(r)
 	procTextFuncs(r)
+	r.fn(triggerDepth, "pg_trigger_depth")
 	r.set(func(_ *EvalContext, a []types.Datum, emit func([]types.Datum) (bool, error)) error {
 		_, err := emit(a[:1]) // there are no partitions: a table is its own only ancestor
 		return err

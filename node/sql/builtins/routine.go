@@ -11,9 +11,11 @@ import (
 type Routines interface {
 	// CallRoutine gives emit the result, or each row of a set. A row of several columns is a record.
 	CallRoutine(c *EvalContext, call *RoutineCall, args []types.Datum, emit func(types.Datum) error) error
+	// TriggerDepth is how many triggers run within each other.
+	TriggerDepth() int
 }
 
-// RoutineCall is a call of such a routine in a plan. Its polymorphic types are resolved.
+// RoutineCall is a call of such a routine in a plan. Its polymorphic types are resolved, and domains are their base types.
 type RoutineCall struct {
 	OID types.OID
 	// Args are the types of all parameters, those of the result included.
@@ -28,6 +30,8 @@ type Field struct {
 	Name string
 	Type types.OID
 	Mod  int32
+	// Domain is the domain that was declared; 0: none. Type is its base type then.
+	Domain types.OID
 }
 
 // Each runs the routine. The statement gives its turn back meanwhile, because the routine's statements take their own.
@@ -49,6 +53,13 @@ func (r *RoutineCall) Value(c *EvalContext, args []types.Datum) (out types.Datum
 		return types.Null, c.Refusal()
 	}
 	return out, err
+}
+
+func triggerDepth(c *EvalContext, _ []types.Datum) (types.Datum, error) {
+	if c.Routines == nil {
+		return types.NewInt(0), nil
+	}
+	return types.NewInt(int64(c.Routines.TriggerDepth())), nil
 }
 
 // routineTextFuncs print the definitions of functions. Those of built-in ones come from their table.

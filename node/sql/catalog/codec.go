@@ -158,6 +158,7 @@ func (t *Table) fields(c *wire.Codec) {
 	wire.Repeated(c, 9, &t.Options, wire.NoLimit, wire.String)
 	wire.Packed(c, 10, &t.Garbage)
 	wire.List(c, 20, &t.ReferencedBy, wire.NoLimit, (*Referrer).fields)
+	wire.List(c, 38, &t.Triggers, wire.NoLimit, (*Trigger).fields)
 	wire.Optional(c, 44, &t.Materialized, (*Materialized).fields)
 	wire.Bool(c, 45, &t.EmptiedAtCommit)
 }

@@ -62,6 +62,7 @@ func (t *Table) Clone() *Table {
 	}
 	c.ReferencedBy = copyReferrers(t.ReferencedBy)
 	c.Materialized, c.EmptiedAtCommit = t.Materialized.copy(), t.EmptiedAtCommit
+	c.Triggers = copyTriggers(t.Triggers)
 	for i := range t.Indexes {
 		c.Indexes = append(c.Indexes, t.Indexes[i].copy())
 	}

@@ -234,6 +234,8 @@ type Table struct {
 	// Garbage lists index storages that nothing refers to any more (TRUNCATE, DROP INDEX,
 	// ADD PRIMARY KEY), to be cleared.
 	Garbage []uint32
+	// Triggers are in the order of their names, in which they fire.
+	Triggers []Trigger
 	// ReferencedBy lists the foreign keys that refer to the table, oldest first.
 	ReferencedBy []Referrer
 	// Materialized is set for a materialized view.

@@ -54,7 +54,9 @@ func (t *Table) ConstraintByID(id ID) *Constraint {
 
 // DeferrableKey reports whether a constraint is a deferrable unique or primary key. Its index is a secondary one
 // that is not Unique, because it holds duplicates until the check.
-func (c *Constraint) DeferrableKey() bool { return c.Deferrable && c.Kind != ForeignKeyConstraint }
+func (c *Constraint) DeferrableKey() bool {
+	return c.Deferrable && c.Kind != ForeignKeyConstraint && c.Kind != TriggerConstraint
+}
 
 // DeferrableKeyOf returns the DeferrableKey that an index belongs to, or nil.
 func (t *Table) DeferrableKeyOf(ix *Index) *Constraint {

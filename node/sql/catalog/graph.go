@@ -168,6 +168,9 @@ func (t *Table) dependOn(g *edges) {
 	for i := range t.Columns {
 		t.Columns[i].dependOn(g, t.ID)
 	}
+	for i := range t.Triggers {
+		t.Triggers[i].dependOn(g, t.ID)
+	}
 	for i := range t.Constraints {
 		t.Constraints[i].dependOn(g, t.ID)
 	}

@@ -45,8 +45,10 @@ type overloadCache struct {
 func (c *Collection) Overloads(ctx context.Context, p Path, schema, name string) (Overloads, error) {
 	out, err := c.overloads(ctx, p, schema, name)
 	if s := p.Searched; s != nil && err == nil {
-		if !slices.ContainsFunc(s.functions, func(f foundFunctions) bool { return f.schema == schema && f.name == name }) {
-			s.functions = append(s.functions, foundFunctions{schema, name, out.Functions, s.changes})
+		if !slices.ContainsFunc(s.functions, func(f foundFunctions) bool {
+			return f.schema == schema && f.name == name && f.anySchema == (p.Usable == nil)
+		}) {
+			s.functions = append(s.functions, foundFunctions{schema, name, out.Functions, s.changes, p.Usable == nil})
 		}
 	}
 	return out, err
@@ -55,7 +57,11 @@ func (c *Collection) Overloads(ctx context.Context, p Path, schema, name string)
 func (c *Collection) overloads(ctx context.Context, p Path, schema, name string) (out Overloads, err error) {
 	if id := PinnedID(schema); id != 0 {
 		f, err := c.Function(ctx, id)
-		if f != nil && f.Database == p.Database {
+		if err != nil || f == nil || f.Database != p.Database {
+			return out, err
+		}
+		ok, err := p.usable(ctx, f.Schema) // a client can write such a name, too
+		if ok {
 			out.Functions = []*Function{f}
 		}
 		return out, err
@@ -177,6 +183,7 @@ type foundFunctions struct {
 	schema, name string
 	found        []*Function
 	changes      uint64 // as Searched.changes
+	anySchema    bool   // USAGE did not count
 }
 
 // sameFunctions reports whether the names of functions mean the definitions that they did.
@@ -186,7 +193,11 @@ func (c *Collection) sameFunctions(ctx context.Context, p Path, s *Searched) boo
 		if len(was.found) == 0 && changes != 0 && changes == was.changes {
 			continue
 		}
-		now, err := c.overloads(ctx, p, was.schema, was.name)
+		path := p
+		if was.anySchema {
+			path.Usable = nil
+		}
+		now, err := c.overloads(ctx, path, was.schema, was.name)
 		if err != nil || !slices.EqualFunc(now.Functions, was.found, (*Function).Same) {
 			return false // planning again reports the error
 		}

@@ -45,6 +45,8 @@ func (t *Table) needsVersion() string {
 	switch {
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return slices.Contains(newScalars, c.Type.OID) }):
 		return "a column of a network type or of type xml"
+	case len(t.Triggers) > 0:
+		return "a trigger"
 	case t.Materialized != nil:
 		return "a materialized view"
 	case len(t.ReferencedBy) > 0, slices.ContainsFunc(t.Constraints, func(c Constraint) bool { return c.Kind == ForeignKeyConstraint }):

@@ -22,6 +22,8 @@ const (
 	keyUpdated
 	// keyWritten has a row's new value of a deferrable unique key.
 	keyWritten
+	// triggered is for an AFTER trigger, whose ID is in the place of the constraint's. See addRows.
+	triggered
 )
 
 // action returns what a constraint does about this kind of event. Only catalog.NoAction can be deferred.

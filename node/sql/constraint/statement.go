@@ -40,6 +40,8 @@ type Env struct {
 	// Run runs a query as a new statement, with the rights of its table's owner. It reports changed rows to s, and
 	// returns how many rows it found or changed.
 	Run func(ctx context.Context, q Query, s *Statement) (int64, error)
+	// Fire runs a trigger.
+	Fire func(ctx context.Context, f *Firing) ([]types.Datum, error)
 }
 
 // Statement collects what one statement has changed, with the changes of its referential actions.
@@ -48,6 +50,9 @@ type Statement struct {
 	deferred *Deferred
 	events   queue
 	values   []types.Datum
+	after    afterTriggers
+	// Replica switches foreign keys off, as session_replication_role does.
+	Replica bool
 }
 
 // NewStatement returns the checks of a statement that begins to write. deferred belongs to its transaction.
@@ -59,7 +64,7 @@ func NewStatement(deferred *Deferred) *Statement {
 // for a deleted one. Neither is kept.
 func (s *Statement) Changed(t *catalog.Table, old, row []types.Datum) error {
 	for i := range t.ReferencedBy {
-		if r := &t.ReferencedBy[i]; old != nil && !r.Disabled {
+		if r := &t.ReferencedBy[i]; old != nil && !r.Disabled && !s.Replica {
 			if err := s.parentChanged(t, r, old, row); err != nil {
 				return err
 			}
@@ -68,7 +73,7 @@ func (s *Statement) Changed(t *catalog.Table, old, row []types.Datum) error {
 	for i := 0; i < len(t.Constraints) && row != nil; i++ {
 		var err error
 		switch c := &t.Constraints[i]; {
-		case c.Kind == catalog.ForeignKeyConstraint && !c.Disabled:
+		case c.Kind == catalog.ForeignKeyConstraint && !c.Disabled && !s.Replica:
 			err = s.childChanged(t, c, old, row)
 		case c.DeferrableKey():
 			err = s.uniqueChanged(t, c, old, row)
@@ -113,7 +118,9 @@ func (s *Statement) childChanged(t *catalog.Table, c *catalog.Constraint, old, r
 }
 
 // Pending reports whether Check has something to do.
-func (s *Statement) Pending() bool { return s.events.end() != position{} }
+func (s *Statement) Pending() bool {
+	return s.events.end() != position{} || s.after.events.end() != position{}
+}
 
 // Check runs the checks and actions, but for those that are deferred. The changes of an action join the end of
 // the queue, as in PostgreSQL. So a cascade of any depth needs no recursion.
@@ -128,11 +135,14 @@ func (s *Statement) Check(ctx context.Context, env Env) error {
 			return err
 		}
 	}
-	return nil
+	return s.fireAfter(ctx)
 }
 
-// Close frees the queue.
-func (s *Statement) Close() { s.events.close() }
+// Close frees the queues.
+func (s *Statement) Close() {
+	s.events.close()
+	s.after.close()
+}
 
 // handle deals with events in batches of one group each. PostgreSQL takes them one by one, and the action for
 // one row may be what lets the check for a later row pass. So a check that fails is repeated for half of its batch,
@@ -141,6 +151,13 @@ func (s *Statement) handle(ctx context.Context, events []event) error {
 	for limit := len(events); len(events) > 0; {
 		if err := ctx.Err(); err != nil {
 			return err
+		}
+		if events[0].kind == triggered {
+			if err := s.fire(ctx, &events[0]); err != nil {
+				return err
+			}
+			events = events[1:]
+			continue
 		}
 		batch := firstOfGroup(events, limit)
 		failed, err := s.apply(ctx, batch)

@@ -79,7 +79,8 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	exclusive := x.Session.InBlock()
 	for _, c := range s.Cmds {
 		cmd := c.GetAlterTableCmd()
-		exclusive = exclusive || touchesRows(cmd) && !validatesForeignKey(rel.Table, cmd) || switchesForeignKeys(rel.Table, cmd)
+		exclusive = exclusive || touchesRows(cmd) && !validatesForeignKey(rel.Table, cmd) || switchesForeignKeys(rel.Table, cmd) ||
+			switchesTriggers(rel.Table, cmd)
 	}
 	t, err := x.tableToAlter(ctx, rel.Table, exclusive)
 	if err != nil {
@@ -215,8 +216,8 @@ func (a *alteration) column(name string) (*catalog.Column, error) {
 
 func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error {
 	x, t := a.x, a.t
-	if err := a.switchForeignKeys(cmd); err != nil {
-		return err
+	if triggerStates[cmd.Subtype] != 0 {
+		return a.switchTriggers(cmd)
 	}
 	switch cmd.Subtype {
 	case ast.AlterTableType_AT_AddColumn:
@@ -303,8 +304,7 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 		_, err := a.column(cmd.Name)
 		return err
 	case ast.AlterTableType_AT_ClusterOn, ast.AlterTableType_AT_DropCluster, ast.AlterTableType_AT_SetTableSpace,
-		ast.AlterTableType_AT_EnableTrigAll, ast.AlterTableType_AT_DisableTrigAll, ast.AlterTableType_AT_EnableTrigUser,
-		ast.AlterTableType_AT_DisableTrigUser, ast.AlterTableType_AT_ReplicaIdentity:
+		ast.AlterTableType_AT_ReplicaIdentity:
 		return nil // nothing here that they could change
 	}
 	return pgerror.New(pgerrcode.FeatureNotSupported, "this form of ALTER TABLE is not supported yet")

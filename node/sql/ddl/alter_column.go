@@ -70,6 +70,11 @@ func (a *alteration) dropConstraint(ctx context.Context, cmd *ast.AlterTableCmd)
 		}
 		return noConstraint(cmd.Name, t.Name)
 	}
+	if i := slices.IndexFunc(t.Triggers, func(tr catalog.Trigger) bool { return tr.Constraint == c.ID }); i >= 0 {
+		table := catalog.QuoteIdent(t.Name)
+		return pgerror.New(pgerrcode.DependentObjectsStillExist, "cannot drop constraint %s on table %s because trigger %s on table %s requires it",
+			c.Name, table, t.Triggers[i].Name, table).WithHint("You can drop trigger %s on table %s instead.", t.Triggers[i].Name, table)
+	}
 	return a.drop(ctx, catalog.Object{ID: t.ID, Part: catalog.PartConstraint, Sub: c.ID}, cmd.Behavior == ast.DropBehavior_DROP_CASCADE)
 }
 
@@ -85,6 +90,9 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 		return err
 	}
 	if err := a.refuseViewed(ctx, c); err != nil {
+		return err
+	}
+	if err := a.refuseTriggered(c); err != nil {
 		return err
 	}
 	if err := storable(c.Name, to.OID); err != nil {

@@ -44,6 +44,8 @@ func describePart(t *catalog.Table, o catalog.Object, whole string) string {
 		return "column " + t.ColumnByID(catalog.ColumnID(o.Sub)).Name + " of " + whole
 	case catalog.PartDefault:
 		return "default value for column " + t.ColumnByID(catalog.ColumnID(o.Sub)).Name + " of " + whole
+	case catalog.PartTrigger:
+		return "trigger " + t.TriggerByID(o.Sub).Name + " on " + whole
 	case catalog.PartConstraint:
 		i := slices.IndexFunc(t.Constraints, func(c catalog.Constraint) bool { return c.ID == o.Sub })
 		return "constraint " + t.Constraints[i].Name + " on " + whole
@@ -123,6 +125,9 @@ func (a *alteration) removePart(ctx context.Context, o catalog.Object) error {
 		}
 	case catalog.PartConstraint:
 		t.Constraints = slices.DeleteFunc(t.Constraints, func(c catalog.Constraint) bool { return c.ID == o.Sub })
+	case catalog.PartTrigger:
+		t.Triggers = slices.DeleteFunc(t.Triggers, func(tr catalog.Trigger) bool { return tr.ID == o.Sub })
+		return catalog.DropComments(ctx, a.x.Session.Catalog().Txn(), catalog.ClassOIDTrigger, uint32(o.Sub))
 	case catalog.PartIndex:
 		if ix := t.IndexByID(o.Sub); ix == &t.Primary {
 			return a.dropPrimary(ctx)

@@ -172,7 +172,7 @@ func statement(n *ast.Node) (runner, string, bool) {
 		return func(x *Executor, ctx context.Context) error { return x.alterFunction(ctx, s.AlterFunctionStmt) },
 			"ALTER " + objectWord(s.AlterFunctionStmt.Objtype), true
 	case *ast.Node_CreateTrigStmt:
-		return unsupported("CREATE TRIGGER is not supported yet"), "", true
+		return func(x *Executor, ctx context.Context) error { return x.createTrigger(ctx, s.CreateTrigStmt) }, "CREATE TRIGGER", true
 	case *ast.Node_DefineStmt, *ast.Node_CreateRangeStmt:
 		return unsupported("user-defined base types, range types, operators and aggregates are not supported yet"), "", true
 	}

@@ -28,6 +28,8 @@ func (x *Executor) drop(ctx context.Context, s *ast.DropStmt) error {
 		return x.dropRoutines(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_EXTENSION:
 		return x.dropExtensions(ctx, s, cascade)
+	case ast.ObjectType_OBJECT_TRIGGER:
+		return x.dropTrigger(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_SCHEMA:
 		return x.dropSchemas(ctx, s, cascade)
 	case ast.ObjectType_OBJECT_TABLE, ast.ObjectType_OBJECT_SEQUENCE, ast.ObjectType_OBJECT_INDEX, ast.ObjectType_OBJECT_VIEW, ast.ObjectType_OBJECT_MATVIEW:
@@ -249,6 +251,9 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 	if err != nil {
 		return err
 	}
+	if err := x.fireTruncate(ctx, tables, catalog.TriggerBefore); err != nil {
+		return err
+	}
 	for _, t := range tables {
 		var seqs []*catalog.Sequence
 		if s.RestartSeqs {
@@ -265,7 +270,7 @@ func (x *Executor) truncate(ctx context.Context, s *ast.TruncateStmt) error {
 			}
 		}
 	}
-	return nil
+	return x.fireTruncate(ctx, tables, 0)
 }
 
 // truncateTable empties a locked table: a small one by deleting its rows in the transaction, a large one by

@@ -14,7 +14,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// Routines checks the parts of a function's definition that need the planner or the session.
+// Routines does what functions and triggers need of the planner or the session.
 type Routines interface {
 	// CheckBody reports the errors of a stored function's body, unless check_function_bodies is off.
 	CheckBody(ctx context.Context, f *catalog.Function) error
@@ -22,6 +22,10 @@ type Routines interface {
 	BindAtomic(ctx context.Context, f *catalog.Function, tree *ast.Node) error
 	// BindArgumentDefault returns the stored text of a parameter's default.
 	BindArgumentDefault(ctx context.Context, e *ast.Node, t types.OID) (string, error)
+	// BindWhen checks a trigger's WHEN condition, and sets When and Reads.
+	BindWhen(ctx context.Context, e *ast.Node, t *catalog.Table, tr *catalog.Trigger) error
+	// FireTruncate fires TRUNCATE triggers. timing is catalog.TriggerBefore or 0.
+	FireTruncate(ctx context.Context, tables []*catalog.Table, timing catalog.TriggerType) error
 	// ChangeSettings applies a SET or RESET clause.
 	ChangeSettings(list []string, st *ast.VariableSetStmt) ([]string, error)
 }
@@ -193,6 +197,11 @@ func (x *Executor) storeFunction(ctx context.Context, f *catalog.Function, repla
 		if err := checkReplacement(old, f); err != nil {
 			return err
 		}
+		if old.Body != f.Body || old.Language != f.Language || old.Strict != f.Strict || old.Volatility != f.Volatility {
+			if err := x.refuseIndexed(ctx, old); err != nil {
+				return err
+			}
+		}
 		f.Header = old.Header
 		*old = *f
 		return nil
@@ -223,6 +232,24 @@ func checkReplacement(old, f *catalog.Function) error {
 		}
 		if a.Default != "" && inputs[i].Default == "" {
 			return refuse("cannot remove parameter defaults from existing function")
+		}
+	}
+	return nil
+}
+
+// refuseIndexed refuses to change what a function returns while an index uses it. Writers compute a row's old entries
+// to remove them, so they would leave entries behind that lead to no row. REQUIRES: the function is locked.
+func (x *Executor) refuseIndexed(ctx context.Context, f *catalog.Function) error {
+	dependents, err := x.Session.Catalog().Dependents(ctx, f)
+	if err != nil {
+		return err
+	}
+	for _, d := range dependents {
+		for _, e := range catalog.Dependencies(d) {
+			if e.On.ID == f.ID && e.From.Part == catalog.PartIndex {
+				return pgerror.New(pgerrcode.FeatureNotSupported, "cannot change function %s because index %q uses it", f.Signature(), d.(*catalog.Table).IndexByID(e.From.Sub).Name).
+					WithHint("Drop the index, change the function, and create the index again.")
+			}
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package ddl
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -33,8 +34,9 @@ func (x *Executor) argumentType(ctx context.Context, n *ast.TypeName) (types.OID
 	if c == nil {
 		return 0, pgerror.New(pgerrcode.UndefinedColumn, "column %q of relation %q does not exist", parts[len(parts)-1], name)
 	}
-	x.notice(pgerrcode.SuccessfulCompletion, "type reference %s%%TYPE converted to %s", strings.Join(parts, "."), types.TypeName(c.Type.OID))
-	return c.Type.OID, nil
+	oid := cmp.Or(c.Type.Domain, c.Type.OID)
+	x.notice(pgerrcode.SuccessfulCompletion, "type reference %s%%TYPE converted to %s", strings.Join(parts, "."), types.TypeName(oid))
+	return oid, nil
 }
 
 func argumentMode(p *ast.FunctionParameter) catalog.ArgMode {

@@ -93,6 +93,13 @@ func (x *Executor) commented(ctx context.Context, s *ast.CommentStmt, c *catalog
 		}
 		c.ClassOID, c.Object = catalog.ClassOIDProc, uint32(f.ID)
 		return f, nil
+	case ast.ObjectType_OBJECT_TRIGGER:
+		t, tr, err := x.namedTrigger(ctx, parts)
+		if err != nil {
+			return nil, err
+		}
+		c.ClassOID, c.Object = catalog.ClassOIDTrigger, uint32(tr.ID)
+		return t, nil
 	case ast.ObjectType_OBJECT_SCHEMA:
 		sch, err := x.schemaByName(ctx, s.Object.GetString_().GetSval())
 		if err != nil {

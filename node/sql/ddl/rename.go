@@ -45,6 +45,8 @@ func (x *Executor) rename(ctx context.Context, s *ast.RenameStmt) error {
 		return x.renameConstraint(ctx, s, to)
 	case ast.ObjectType_OBJECT_FUNCTION, ast.ObjectType_OBJECT_PROCEDURE, ast.ObjectType_OBJECT_ROUTINE:
 		return x.moveRoutine(ctx, s.RenameType, s.Object, "", to)
+	case ast.ObjectType_OBJECT_TRIGGER:
+		return x.renameTrigger(ctx, s, to)
 	case ast.ObjectType_OBJECT_SCHEMA:
 		return x.renameSchema(ctx, s.Subname, to)
 	case ast.ObjectType_OBJECT_DATABASE:
@@ -194,6 +196,9 @@ func (x *Executor) renameColumn(ctx context.Context, s *ast.RenameStmt, to strin
 		if k.Expr, _, err = x.Exprs.BindCheck(ctx, e, m); err != nil {
 			return err
 		}
+	}
+	if err := x.renameInTriggers(ctx, m, c, from); err != nil {
+		return err
 	}
 	if err := x.renameInRowExprs(ctx, m, c, from); err != nil {
 		return err

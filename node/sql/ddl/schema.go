@@ -254,6 +254,11 @@ func (x *Executor) dropDescriptor(ctx context.Context, d catalog.Descriptor) err
 		return err
 	}
 	if t, ok := m.(*catalog.Table); ok {
+		for i := range t.Triggers {
+			if err := catalog.DropComments(ctx, cat.Txn(), catalog.ClassOIDTrigger, uint32(t.Triggers[i].ID)); err != nil {
+				return err
+			}
+		}
 		for _, ix := range t.DeletableIndexes() {
 			if err := catalog.DropComments(ctx, cat.Txn(), class, uint32(ix.ID)); err != nil {
 				return err

@@ -12,6 +12,11 @@ type Checks interface {
 	// Changed is told of a row that is written, with a value for each of t.Columns. old is nil for a new row, and
 	// row is nil for a deleted one. It keeps neither.
 	Changed(t *catalog.Table, old, row []types.Datum) error
+	// Begins reports whether the statement makes a kind of change to a table for the first time.
+	Begins(t *catalog.Table, event catalog.TriggerType) bool
+	// After queues an AFTER trigger, which Finish fires. Keep adds a change to the transition tables.
+	After(t *catalog.Table, tr *catalog.Trigger, event catalog.TriggerType, old, row []types.Datum) error
+	Keep(t *catalog.Table, event catalog.TriggerType, old, row []types.Datum) error
 	// Finish runs after the statement's last write, and before its first row leaves. A client that fetches only
 	// some rows can't skip it.
 	Finish(ctx context.Context) error
@@ -20,13 +25,17 @@ type Checks interface {
 
 // report tells the statement's checks of a change, if the table has any.
 func (t *tableWriter) report(rt *runtime, old, row []types.Datum) error {
-	if !t.checked {
-		return nil
+	if err := t.afterRow(rt, old, row); err != nil || !t.checked {
+		return err
 	}
+	return rt.statementChecks().Changed(t.w.Table, old, row)
+}
+
+func (rt *runtime) statementChecks() Checks {
 	if rt.checks == nil {
 		rt.checks = rt.ec.NewChecks()
 	}
-	return rt.checks.Changed(t.w.Table, old, row)
+	return rt.checks
 }
 
 // finishChecks gives the turn back meanwhile: checks run statements of their own.

@@ -239,6 +239,9 @@ func (o *insertOp) update(rt *runtime, p *pending, hit *entry) error {
 	if err := rt.assign(&c.Set, both, attrs); err != nil {
 		return err
 	}
+	if ok, err := t.beforeRow(rt, catalog.TriggerUpdate, both[:k], attrs); !ok || err != nil {
+		return err
+	}
 	if err := t.check(rt, attrs); err != nil {
 		return err
 	}

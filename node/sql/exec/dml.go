@@ -6,6 +6,7 @@ import (
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
+	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/exec/rowio"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/plan/physical"
@@ -86,6 +87,9 @@ func (o *insertOp) run(rt *runtime) error {
 	if o.t, err = newWriter(&o.n.Write); err != nil {
 		return err
 	}
+	if err := o.begin(rt); err != nil {
+		return err
+	}
 	for {
 		if err := rt.yield(); err != nil {
 			return err
@@ -99,7 +103,7 @@ func (o *insertOp) run(rt *runtime) error {
 		}
 		mark := rt.x.Eval.Held()
 		for i := 0; i < b.Len; i++ {
-			if err := o.prepare(rt, b.Row(i)); err != nil {
+			if err := o.add(rt, b.Row(i)); err != nil {
 				return err
 			}
 		}
@@ -108,7 +112,7 @@ func (o *insertOp) run(rt *runtime) error {
 		}
 		rt.x.Eval.Release(mark)
 	}
-	return nil
+	return o.end(rt)
 }
 
 // prepare checks a row and computes its keys.
@@ -217,13 +221,16 @@ func (o *updateOp) run(rt *runtime) error {
 	k := len(o.n.Attrs)
 	vals := make([]types.Datum, 2*k)
 	old, row := vals[:k:k], vals[k:]
-	return rt.each(o.in, func(in []types.Datum) error {
+	return t.each(rt, o.in, catalog.TriggerUpdate, o.n.Given, func(in []types.Datum) error {
 		key := keys.Key(in[o.n.Key].Bytes())
 		for i, s := range o.n.Old {
 			old[i] = in[s]
 		}
 		copy(row, old)
 		if err := rt.assign(&o.n.Set, in, row); err != nil {
+			return err
+		}
+		if ok, err := t.beforeRow(rt, catalog.TriggerUpdate, old, row); !ok || err != nil {
 			return err
 		}
 		if err := t.check(rt, row); err != nil {
@@ -290,10 +297,13 @@ func (o *deleteOp) run(rt *runtime) error {
 	if !rt.ec.CommitsNext && slices.ContainsFunc(t.codec.Indexes, secondaryUnique) {
 		o.in = &lostKeysOp{in: o.in, n: o.n, t: t}
 	}
-	return rt.each(o.in, func(in []types.Datum) error {
+	return t.each(rt, o.in, catalog.TriggerDelete, nil, func(in []types.Datum) error {
 		key := keys.Key(in[o.n.Key].Bytes())
 		for i, s := range o.n.Old {
 			old[i] = in[s]
+		}
+		if ok, err := t.beforeRow(rt, catalog.TriggerDelete, old, nil); !ok || err != nil {
+			return err
 		}
 		if err := t.deleteRow(rt, key, version(in, o.n.Key), t.full(old)); err != nil {
 			return err

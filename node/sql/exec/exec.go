@@ -67,6 +67,9 @@ type Context struct {
 	NewRowID func() int64
 	// NewChecks is called when the statement first changes a table that needs Checks.
 	NewChecks func() Checks
+	// FireBefore runs the BEFORE triggers. Replica says that session_replication_role is replica.
+	FireBefore FireBefore
+	Replica    bool
 	// CommitsNext says that the transaction commits right after this statement, and that the
 	// caller passes the commit's error through DuplicateKey: then INSERT need not read keys
 	// to see that they are absent (S26's conditions find out when the write lands).

@@ -31,6 +31,10 @@ func NewInserter(ctx context.Context, ec *Context, p *plan.InsertPlan) (*Inserte
 	if err != nil {
 		return nil, err
 	}
+	if err := i.op.begin(rt); err != nil {
+		i.Close()
+		return nil, err
+	}
 	return i, nil
 }
 
@@ -56,7 +60,7 @@ func (i *Inserter) Insert(ctx context.Context, rows [][]types.Datum) error {
 			for k, p := range i.plan.Positions {
 				i.row[p] = r[k]
 			}
-			if err := i.op.prepare(i.rt, i.row); err != nil {
+			if err := i.op.add(i.rt, i.row); err != nil {
 				return err
 			}
 		}
@@ -72,6 +76,9 @@ func (i *Inserter) Insert(ctx context.Context, rows [][]types.Datum) error {
 // Finish must follow the last row.
 func (i *Inserter) Finish(ctx context.Context) error {
 	i.rt.enter(ctx)
+	if err := i.op.end(i.rt); err != nil {
+		return err
+	}
 	return i.rt.finishChecks()
 }
 

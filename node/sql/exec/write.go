@@ -28,6 +28,8 @@ type tableWriter struct {
 	// now; false: there is none. Reads for later batches show it (txn.ReadOptions.OwnWrites). nil: nobody asks.
 	touched map[string]bool
 	checked bool // see report
+	// assigned are the columns that an update sets, for triggers with UPDATE OF.
+	assigned []catalog.ColumnID
 }
 
 func newWriter(w *physical.Write) (*tableWriter, error) {
@@ -341,10 +343,10 @@ func (t *tableWriter) putEntries(rt *runtime, p *pending, blind bool) error {
 // updateRow replaces a row: old and row have the table's shape. fresh are the entries of
 // the new row whose unique keys were read, if they changed.
 func (t *tableWriter) updateRow(rt *runtime, oldKey keys.Key, seen hlc.Timestamp, old, row []types.Datum) error {
-	if err := rt.stillCurrent(oldKey, "updated"); err != nil {
+	if err := t.report(rt, old, row); err != nil {
 		return err
 	}
-	if err := t.report(rt, old, row); err != nil {
+	if err := rt.stillCurrent(oldKey, "updated"); err != nil {
 		return err
 	}
 	var fresh []pending
@@ -456,10 +458,10 @@ func (t *tableWriter) rewrite(rt *runtime, ic *rowio.IndexCodec, key, primary ke
 
 // deleteRow removes a row and its entries in all indexes.
 func (t *tableWriter) deleteRow(rt *runtime, key keys.Key, seen hlc.Timestamp, old []types.Datum) error {
-	if err := rt.stillCurrent(key, "deleted"); err != nil {
+	if err := t.report(rt, old, nil); err != nil {
 		return err
 	}
-	if err := t.report(rt, old, nil); err != nil {
+	if err := rt.stillCurrent(key, "deleted"); err != nil {
 		return err
 	}
 	for _, ic := range t.codec.Indexes {

@@ -98,6 +98,8 @@ func (s *snapshot) constraintDef(t *catalog.Table, c *catalog.Constraint, pretty
 		if ix := t.IndexByID(c.Index); ix != nil && len(ix.Stored) > 0 {
 			b.WriteString(" INCLUDE (" + columnList(t, ix.Stored) + ")")
 		}
+	case catalog.TriggerConstraint:
+		b.WriteString("TRIGGER")
 	case catalog.CheckConstraint:
 		e := s.expr(c.Expr, path)
 		if pretty {

@@ -477,6 +477,9 @@ func (f *Functions) Definition(kind builtins.Definition, object types.OID, colum
 	case builtins.FunctionDef, builtins.FunctionArguments, builtins.FunctionIdentity, builtins.FunctionResult, builtins.FunctionBody:
 		text, ok := s.functionText(kind, id, f.Query.Path)
 		return text, ok, nil
+	case builtins.TriggerDef:
+		text, ok := s.triggerDef(id, pretty, f.Query.Path)
+		return text, ok, nil
 	case builtins.IndexDef:
 		t, ix := s.index(id)
 		if ix == nil {

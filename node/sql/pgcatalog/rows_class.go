@@ -29,7 +29,7 @@ func init() {
 
 		"pg_stat_all_tables": statTables(true), "pg_stat_user_tables": statTables(false),
 		"pg_statio_all_tables": statTables(true), "pg_statio_user_tables": statTables(false),
-		"pg_proc": pgProc,
+		"pg_proc": pgProc, "pg_trigger": pgTrigger,
 
 		"pg_stat_database": pgStatDatabase, "pg_db_role_setting": pgDBRoleSetting,
 		"pg_available_extensions": pgAvailableExtensions, "pg_available_extension_versions": pgAvailableExtensions,
@@ -131,7 +131,9 @@ func (s *scan) tableRow(snap *snapshot, t *catalog.Table) error {
 
 // hasTriggers is relhastriggers. PostgreSQL enforces foreign keys by triggers, and psql and pg_dump look for
 // such keys only where this is true.
-func hasTriggers(t *catalog.Table) bool { return t.ChecksLater() || len(t.ReferencedBy) > 0 }
+func hasTriggers(t *catalog.Table) bool {
+	return len(t.Triggers) > 0 || t.ChecksLater() || len(t.ReferencedBy) > 0
+}
 
 // size returns how large a table was when it was analyzed.
 func (s *scan) size(t *catalog.Table) (pages int, tuples types.Datum, err error) {

@@ -28,12 +28,10 @@ func (s *snapshot) address(o catalog.Object) (address, bool) {
 	case catalog.PartQuery:
 		return address{classOIDRewrite, int64(o.ID), 0}, true
 	case catalog.PartTrigger:
-		return address{classOIDTrigger, int64(o.Sub), 0}, true
+		return address{int64(catalog.ClassOIDTrigger), int64(o.Sub), 0}, true
 	}
 	return address{int64(d.Kind().ClassOID()), int64(o.ID), 0}, true
 }
-
-const classOIDTrigger = 2620
 
 // graphRows emits the dependency graph as rows of pg_depend.
 func (s *scan) graphRows(snap *snapshot) error {

@@ -17,7 +17,7 @@ func init() {
 		"constraint_table_usage": infoConstraintTableUsage, "check_constraints": infoCheckConstraints, "sequences": infoSequences,
 		"domains": infoDomains, "domain_constraints": infoDomainConstraints,
 		"views": infoViews, "enabled_roles": infoEnabledRoles, "applicable_roles": infoApplicableRoles,
-		"routines": infoRoutines,
+		"routines": infoRoutines, "triggers": infoTriggers,
 
 		"table_privileges": infoTablePrivileges, "role_table_grants": infoRoleTableGrants, "referential_constraints": infoReferential,
 	}
@@ -241,6 +241,9 @@ func (s *scan) eachConstraint(f func(snap *snapshot, schema string, t *catalog.T
 			continue
 		}
 		for i := range t.Constraints {
+			if t.Constraints[i].Kind == catalog.TriggerConstraint {
+				continue
+			}
 			if err := f(snap, snap.schemaName(t.Schema), t, &t.Constraints[i]); err != nil {
 				return err
 			}

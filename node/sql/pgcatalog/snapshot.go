@@ -30,6 +30,7 @@ type snapshot struct {
 
 	functions       []*catalog.Function
 	functionsByName map[string][]*catalog.Function
+	triggerTables   map[catalog.ID]*catalog.Table // by the trigger's ID
 	extensions      []*catalog.Extension
 
 	// Made on first use: what functions ask once for each row.
@@ -73,7 +74,7 @@ func load(ctx context.Context, c *catalog.Collection, db catalog.ID) (*snapshot,
 
 func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
 	s := &snapshot{db: db, byID: map[catalog.ID]catalog.Descriptor{}}
-	s.functionsByName = map[string][]*catalog.Function{}
+	s.functionsByName, s.triggerTables = map[string][]*catalog.Function{}, map[catalog.ID]*catalog.Table{}
 	for _, d := range slices.AppendSeq(slices.Collect(l.Descriptors(0)), l.Descriptors(db)) {
 		s.byID[d.Head().ID] = d
 		s.comments = append(s.comments, l.Comments(d.Head().ID)...)
@@ -93,6 +94,9 @@ func newSnapshot(l *catalog.List, db catalog.ID) *snapshot {
 			s.tables = append(s.tables, d)
 			for _, ix := range indexes(d) {
 				s.comments = append(s.comments, l.Comments(ix.ID)...)
+			}
+			for _, tr := range d.Triggers {
+				s.comments, s.triggerTables[tr.ID] = append(s.comments, l.Comments(tr.ID)...), d
 			}
 			for i := range d.Constraints {
 				s.comments = append(s.comments, l.Comments(d.Constraints[i].ID)...)

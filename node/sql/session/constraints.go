@@ -22,7 +22,7 @@ import (
 func (s *Session) constraintEnv(ctx context.Context) constraint.Env {
 	ec := s.execContext(ctx, nil, false)
 	ec.Eval.Memory = ec.Memory
-	return constraint.Env{Txn: s.tx.kv, Catalog: s.catalogView(), Eval: ec.Eval, LockTimeout: ec.LockTimeout, MayRead: ec.MayRead, Run: s.runKeyQuery}
+	return constraint.Env{Txn: s.tx.kv, Catalog: s.catalogView(), Eval: ec.Eval, LockTimeout: ec.LockTimeout, MayRead: ec.MayRead, Run: s.runKeyQuery, Fire: s.fire}
 }
 
 // deferredChecks returns the block's queue, which is made when it is first needed.
@@ -35,7 +35,9 @@ func (s *Session) deferredChecks() *constraint.Deferred {
 
 // newChecks is exec.Context.NewChecks.
 func (s *Session) newChecks() exec.Checks {
-	return &statementChecks{s: s, Statement: constraint.NewStatement(s.deferredChecks())}
+	c := &statementChecks{s: s, Statement: constraint.NewStatement(s.deferredChecks())}
+	c.Replica = s.isReplica()
+	return c
 }
 
 // statementChecks implements exec.Checks.
@@ -91,6 +93,8 @@ const (
 // runKeyQuery is constraint.Env.Run.
 func (s *Session) runKeyQuery(ctx context.Context, q constraint.Query, checks *constraint.Statement) (rows int64, err error) {
 	defer s.asRole(q.Table.Owner)()
+	s.nest.triggers++ // PostgreSQL's actions are triggers, and applications recognize them by pg_trigger_depth
+	defer func() { s.nest.triggers-- }()
 	err = s.within(ctx, false, func() error {
 		p, err := s.keyPlan(ctx, q)
 		if err == nil {
@@ -117,11 +121,14 @@ func (s *Session) runKeyPlan(ctx context.Context, p *prepared, args []types.Datu
 	}
 }
 
-// asRole makes a role the current one until the caller calls back. The caller loads it.
+// asRole makes a role the current one until the caller calls back. The caller loads it. SET ROLE is refused meanwhile.
 func (s *Session) asRole(id catalog.ID) (back func()) {
-	roleID, role, user, path := s.roleID, s.role, s.user, s.path
-	s.roleID = id
-	return func() { s.roleID, s.role, s.user, s.path = roleID, role, user, path }
+	acting, roleID, role, user := s.acting, s.roleID, s.role, s.user
+	s.acting, s.roleID = true, id
+	return func() {
+		s.acting, s.roleID, s.role, s.user = acting, roleID, role, user
+		s.path = s.vars.searchPath(user) // a routine may have set it
+	}
 }
 
 func (s *Session) keyPlan(ctx context.Context, q constraint.Query) (*prepared, error) {

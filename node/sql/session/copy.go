@@ -218,6 +218,7 @@ func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data frontend.
 		return "", err
 	}
 	defer ins.Close()
+	defer s.nest.runs(writing(c.table))()
 	if err := data.Begin(ctx, len(c.columns), c.opts.Format == copyfmt.Binary); err != nil {
 		return "", err
 	}

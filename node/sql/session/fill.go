@@ -142,14 +142,7 @@ func (s *Session) populate(ctx context.Context, t *catalog.Table) (int64, error)
 	if err != nil {
 		return 0, err
 	}
-	owner, err := s.rights().Role(ctx, t.Owner)
-	if err != nil {
-		return 0, err
-	}
-	if owner == nil {
-		return 0, pgerror.New(pgerrcode.UndefinedObject, "the owner of materialized view %s does not exist", t.Name)
-	}
-	defer s.asDefiner(owner)()
+	defer s.asRole(t.Owner)()
 	p := &prepared{s: s, st: sts[0], final: true, nested: true}
 	pc := s.planContext(ctx)
 	pc.Stored = true

@@ -26,6 +26,9 @@ func (r relations) Relation(ctx context.Context, database, schema, name string) 
 	if database != "" && database != r.s.database {
 		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "cross-database references are not implemented: %q.%q.%q", database, schema, name)
 	}
+	if t := r.s.transitionTable(schema, name); t != nil {
+		return t, nil
+	}
 	path := r.s.catalogPath()
 	path.Searched = r.searched
 	var rel *catalog.Relation
@@ -66,6 +69,9 @@ func (v virtualTable) Columns() []logical.VirtualColumn {
 // the catalog, which is expensive to make.
 func virtualRows(q *catalog.VirtualQuery) exec.VirtualRows {
 	return func(ctx context.Context, t logical.VirtualTable, equal map[int]types.Datum, emit func([]types.Datum) error) error {
+		if changes, ok := t.(transitionTable); ok {
+			return changes.rows(ctx, emit)
+		}
 		v, ok := t.(virtualTable)
 		if !ok {
 			return pgerror.New(pgerrcode.InternalError, "virtual table %s has no rows here", t.Name())

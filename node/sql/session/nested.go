@@ -12,6 +12,7 @@ import (
 
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/sql/catalog"
+	"github.com/atolldb/atoll/node/sql/constraint"
 	"github.com/atolldb/atoll/node/sql/exec"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -36,6 +37,9 @@ type nesting struct {
 	running []*plan.Plan // that have begun and not ended, the outermost first
 	// variables are those of a command that plans a query of its own, such as DECLARE.
 	variables variables
+	// triggers counts the triggers that run. firing is the one whose own statements run; nil within a function.
+	triggers int
+	firing   *constraint.Firing
 	// stepped says that a statement with a snapshot of its own has run within the client's.
 	stepped bool
 	// gaveUp says that a statement has used up its retries. Those around it must not multiply them.

@@ -212,7 +212,7 @@ func (s *Session) catchable(ctx context.Context, err error) *pgerror.Error {
 func (h *plSession) EndTransaction(ctx context.Context, commit, chain bool) (err error) {
 	s := h.s
 	switch {
-	case s.several, !s.tx.implicit, s.definer != nil, slices.ContainsFunc(s.nest.running, func(p *plan.Plan) bool { return p.Kind != plan.Call }):
+	case s.several, !s.tx.implicit, s.acting, slices.ContainsFunc(s.nest.running, func(p *plan.Plan) bool { return p.Kind != plan.Call }):
 		return pgerror.New(pgerrcode.InvalidTransactionTermination, "invalid transaction termination")
 	case s.pl.guarded > 0 && commit:
 		return pgerror.New(pgerrcode.InvalidTransactionTermination, "cannot commit while a subtransaction is active")

@@ -27,10 +27,14 @@ func plDefinition(f *catalog.Function, site *builtins.RoutineCall) plpgsql.Defin
 	def := plpgsql.Definition{Name: f.Name, Signature: f.Signature(), Body: f.Body, Set: f.Set, Procedure: f.Procedure,
 		MayCommit: f.Procedure && !f.SecurityDefiner && len(f.Settings) == 0, Result: plpgsql.Type{OID: site.Result, Mod: -1}}
 	for i, a := range f.Args {
-		def.Params = append(def.Params, plpgsql.Param{Name: a.Name, Type: plpgsql.Type{OID: site.Args[i], Mod: -1}, In: a.Mode.In(), Out: a.Mode.Out()})
+		t := site.Args[i]
+		if a.Type.Element().IsDomain() {
+			t = a.Type // assignments to the parameter are checked
+		}
+		def.Params = append(def.Params, plpgsql.Param{Name: a.Name, Type: plpgsql.Type{OID: t, Mod: -1}, In: a.Mode.In(), Out: a.Mode.Out()})
 	}
 	for _, field := range site.Fields {
-		def.Result.Fields = append(def.Result.Fields, plpgsql.Field{Name: field.Name, Type: plpgsql.Type{OID: field.Type, Mod: field.Mod}})
+		def.Result.Fields = append(def.Result.Fields, plpgsql.Field{Name: field.Name, Type: plpgsql.Type{OID: field.Type, Mod: field.Mod, Domain: field.Domain}})
 	}
 	return def
 }
@@ -56,7 +60,7 @@ func (fn *plFunction) call(ec *builtins.EvalContext, args []types.Datum, emit fu
 
 // checkPL looks for syntax errors in a body. Integers serve for the polymorphic types, as in PostgreSQL.
 func (c routineChecks) checkPL(ctx context.Context, f *catalog.Function) error {
-	site := declaredSite(f)
+	site := c.declaredSite(ctx, f)
 	for i, t := range site.Args {
 		if site.Args[i] = standIn(t); isPseudo(site.Args[i]) {
 			return pgerror.New(pgerrcode.FeatureNotSupported, "PL/pgSQL functions cannot accept type %s", types.TypeName(t))

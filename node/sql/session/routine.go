@@ -16,12 +16,14 @@ import (
 )
 
 // Overloads implements bind.Routines.
-func (r relations) Overloads(ctx context.Context, database, schema, name string) (catalog.Overloads, error) {
+func (r relations) Overloads(ctx context.Context, database, schema, name string, stored bool) (catalog.Overloads, error) {
 	if database != "" && database != r.s.database {
 		return catalog.Overloads{}, pgerror.New(pgerrcode.FeatureNotSupported, "cross-database references are not implemented: %s.%s.%s", database, schema, name)
 	}
 	path := r.s.catalogPath()
-	path.Searched = r.searched
+	if path.Searched = r.searched; stored && catalog.PinnedID(schema) != 0 {
+		path.Usable = nil // the author of the definition had the right
+	}
 	return r.s.catalogView().Overloads(ctx, path, schema, name)
 }
 
@@ -117,15 +119,14 @@ func nonVolatile(f *catalog.Function) bool { return f.Volatility != 'v' }
 
 // asRoutine runs a routine's body with its owner's rights if it is SECURITY DEFINER, and with its SET clauses.
 func (s *Session) asRoutine(ctx context.Context, f *catalog.Function, run func() error) error {
+	firing := s.nest.firing
+	s.nest.firing = nil
+	defer func() { s.nest.firing = firing }()
 	if f.SecurityDefiner {
-		owner, err := s.rights().Role(ctx, f.Owner)
-		if err != nil {
+		defer s.asRole(f.Owner)()
+		if err := s.loadRole(ctx); err != nil {
 			return err
 		}
-		if owner == nil {
-			return pgerror.New(pgerrcode.UndefinedObject, "the owner of %s %s does not exist", f.Word(), f.Name)
-		}
-		defer s.asDefiner(owner)()
 	}
 	if len(f.Settings) > 0 {
 		defer s.unsetForRoutine(f, s.vars.assigned)
@@ -136,20 +137,9 @@ func (s *Session) asRoutine(ctx context.Context, f *catalog.Function, run func()
 	return run()
 }
 
-// asDefiner makes a role the current one until the caller calls back. SET ROLE is refused meanwhile.
-func (s *Session) asDefiner(owner *catalog.Role) (back func()) {
-	definer, role, id, user := s.definer, s.role, s.roleID, s.user
-	s.definer, s.role, s.roleID, s.user = owner, owner, owner.ID, owner.Name
-	s.path = s.vars.searchPath(s.user)
-	return func() {
-		s.definer, s.role, s.roleID, s.user = definer, role, id, user
-		s.path = s.vars.searchPath(s.user)
-	}
-}
-
-// mayChangeRole refuses SET ROLE and its like in a SECURITY DEFINER routine.
+// mayChangeRole refuses SET ROLE and its like while the session acts for an owner.
 func (s *Session) mayChangeRole(name string) error {
-	if s.definer != nil && isIdentity(name) {
+	if s.acting && isIdentity(name) {
 		return pgerror.New(pgerrcode.InsufficientPrivilege, "cannot set parameter %q within security-definer function", strings.ToLower(name))
 	}
 	return nil

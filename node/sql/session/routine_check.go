@@ -26,13 +26,8 @@ type routineChecks struct {
 }
 
 // declaredSite describes a call with just the declared types.
-func declaredSite(f *catalog.Function) *builtins.RoutineCall {
-	site := &builtins.RoutineCall{OID: types.OID(f.ID), Result: f.Result}
-	for _, a := range f.Args {
-		site.Args = append(site.Args, a.Type)
-	}
-	site.Fields = bind.ResultFields(f, site.Args)
-	return site
+func (c routineChecks) declaredSite(ctx context.Context, f *catalog.Function) *builtins.RoutineCall {
+	return bind.Site(c.s.statementEnv(ctx), f, func(t types.OID) types.OID { return t })
 }
 
 // CheckBody implements ddl.Routines.
@@ -64,7 +59,7 @@ func (c routineChecks) locate(e *pgerror.Error, body string) {
 
 // checkSQL plans the statements of a body, unless their types depend on the call.
 func (c routineChecks) checkSQL(ctx context.Context, f *catalog.Function) error {
-	site := declaredSite(f)
+	site := c.declaredSite(ctx, f)
 	fn, err := c.s.compileSQL(f, site)
 	if err != nil || slices.ContainsFunc(site.Args, bind.IsPolymorphic) {
 		return err
@@ -91,7 +86,7 @@ func (c routineChecks) checkSQL(ctx context.Context, f *catalog.Function) error 
 
 // BindAtomic implements ddl.Routines.
 func (c routineChecks) BindAtomic(ctx context.Context, f *catalog.Function, tree *ast.Node) error {
-	fn, err := c.s.compileSQL(f, declaredSite(f))
+	fn, err := c.s.compileSQL(f, c.declaredSite(ctx, f))
 	if err != nil {
 		return err
 	}
@@ -173,7 +168,11 @@ func (c routineChecks) BindArgumentDefault(ctx context.Context, e *ast.Node, t t
 	default:
 		t = got
 	}
-	text, err = x.BindDefault(ctx, e, &catalog.Column{Type: catalog.TypeRef{OID: t, Mod: -1}})
+	ref, err := c.s.statementEnv(ctx).Declare(t, -1)
+	if err != nil {
+		return "", err
+	}
+	text, err = x.BindDefault(ctx, e, &catalog.Column{Type: catalog.TypeRef(ref)})
 	if pe, ok := errors.AsType[*pgerror.Error](err); ok && pe.Code == pgerrcode.DatatypeMismatch {
 		return "", pgerror.New(pgerrcode.DatatypeMismatch, "argument of DEFAULT must be type %s, not type %s", types.TypeName(t), types.TypeName(got))
 	}

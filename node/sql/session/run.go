@@ -248,6 +248,7 @@ func (s *Session) execContext(ctx context.Context, args []types.Datum, commitsNe
 		Temp:    s.eng.cfg.Temp,
 		Cores:   s.eng.cfg.Cores,
 		Virtual: virtualRows(names.Query), NewRowID: s.eng.newRowID, NewChecks: s.newChecks, CommitsNext: commitsNext,
+		FireBefore: s.fireBefore, Replica: s.isReplica(),
 		ReadCommitted: s.tx.isolation == kv.ReadCommitted, Snapshot: s.tx.kv.ReadTimestamp(),
 		Eval: &builtins.EvalContext{Ctx: ctx, Env: env, Statement: started, Session: functions{s}, Backends: functions{s},
 			Advisory: functions{s}, Notifications: functions{s}, Routines: functions{s}, Catalog: names, Sequences: s.sequenceValues()},

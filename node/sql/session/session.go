@@ -82,8 +82,7 @@ type Session struct {
 	keyPlans *sizedlru.Cache[string, *prepared] // see keyPlan
 
 	bodies *sizedlru.Cache[bodyKey, any] // see compiled
-	// definer is the owner of the SECURITY DEFINER routine that runs; nil: there is none.
-	definer *catalog.Role
+	acting bool                          // as the owner of a routine or a table; see asRole
 
 	nest  nesting
 	pl    plState

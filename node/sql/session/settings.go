@@ -101,7 +101,7 @@ var ownSettings = []setting{
 	{name: "server_version", def: ServerVersion, internal: true, report: true, desc: "PostgreSQL version whose dialect is spoken."},
 	{name: "server_version_num", def: ServerVersionNum, internal: true, desc: "The same as a number."},
 	{name: "session_authorization", report: true, internal: true, desc: "The session's user."},
-	{name: "session_replication_role", def: "origin", only: []string{"origin", "local"}, desc: "Triggers and foreign keys always act."},
+	{name: "session_replication_role", def: "origin", desc: "replica switches foreign keys and ordinary triggers off."},
 	{name: "ssl", def: "off", internal: true, desc: "Whether the SQL port offers TLS."},
 	{name: "ssl_renegotiation_limit", kind: kindInt, def: "0", desc: "Accepted for old drivers."},
 	{name: "standard_conforming_strings", def: "on", fixed: true, report: true, desc: "Backslashes are literal in '...'."},

@@ -348,8 +348,8 @@ func (s *Session) applySettings() {
 	if role := s.vars.raw("role"); role != "none" {
 		id, name, superuser = currentRole(role)
 	}
-	if s.definer != nil {
-		id, name = s.definer.ID, s.definer.Name
+	if s.acting {
+		id, name = s.roleID, s.user
 	}
 	s.user, s.roleID = name, id
 	s.vars.defaults["is_superuser"] = map[bool]string{true: "on", false: "off"}[superuser]

@@ -189,26 +189,52 @@ func (fn *sqlFunction) resultOf(ctx context.Context, p *plan.Plan) (*sqlResult, 
 	if p.Columns == nil || p.Kind == plan.Explain || p.Kind == plan.Call {
 		return nil, fn.noResult()
 	}
-	fields, isRow := fn.site.Fields, fn.site.Result == types.OIDRecord
+	fields, isRow, err := fn.fields(ctx, p)
+	if err != nil {
+		return nil, err
+	}
 	r := &sqlResult{plan: p}
-	switch whole := len(p.Columns) == 1 && p.Columns[0].Typ == fn.site.Result && !fn.f.Procedure; {
-	case !isRow && len(p.Columns) != 1:
-		return nil, fn.mismatch("Final statement must return exactly one column.")
-	case !isRow || whole:
-		fields = []builtins.Field{{Type: fn.site.Result, Mod: -1}}
-	case fields == nil:
-		for _, c := range p.Columns {
-			fields = append(fields, builtins.Field{Name: c.Name, Type: c.Typ, Mod: -1})
-		}
-		fallthrough
-	default:
+	if isRow {
 		r.row = &types.Record{}
 	}
 	if err := fn.convert(ctx, r, fields); err != nil {
 		return nil, err
 	}
-	fn.result = r
+	// A composite type or a domain can change while the plan stays.
+	if !fn.f.Result.IsUser() && !slices.ContainsFunc(fields, func(f builtins.Field) bool { return f.Domain != 0 }) {
+		fn.result = r
+	}
 	return r, nil
+}
+
+// fields returns what the columns of the last statement become: the fields of a row, or the whole result.
+func (fn *sqlFunction) fields(ctx context.Context, p *plan.Plan) (fields []builtins.Field, isRow bool, err error) {
+	result, isRow := fn.site.Result, types.KindOf(fn.site.Result) == types.KindRecord
+	switch whole := len(p.Columns) == 1 && types.KindOf(p.Columns[0].Typ) == types.KindRecord && !fn.f.Procedure; {
+	case !isRow && len(p.Columns) != 1:
+		return nil, false, fn.mismatch("Final statement must return exactly one column.")
+	case !isRow || whole && (p.Columns[0].Typ == result || p.Columns[0].Typ == types.OIDRecord || fn.site.Fields == nil && result == types.OIDRecord):
+		field := builtins.Field{Type: result, Mod: -1}
+		if fn.f.Result.Element().IsDomain() {
+			field.Domain = fn.f.Result
+		}
+		return []builtins.Field{field}, false, nil
+	case result.IsComposite():
+		d, err := fn.s.statementEnv(ctx).Define(result)
+		if err != nil {
+			return nil, false, err
+		}
+		for _, f := range d.Fields {
+			fields = append(fields, builtins.Field{Name: f.Name, Type: f.Type.OID, Mod: f.Type.Mod, Domain: f.Type.Domain})
+		}
+	case fn.site.Fields == nil:
+		for _, c := range p.Columns {
+			fields = append(fields, builtins.Field{Name: c.Name, Type: c.Typ, Mod: -1})
+		}
+	default:
+		fields = fn.site.Fields
+	}
+	return fields, true, nil
 }
 
 // convert finds the casts from the last statement's columns to the fields of the result.
@@ -219,7 +245,7 @@ func (fn *sqlFunction) convert(ctx context.Context, r *sqlResult, fields []built
 			return fn.mismatch("Final statement returns too many columns.")
 		}
 		to := fields[i]
-		cast, err := bind.Assignment(ctx, bind.Options{Catalog: pc.Catalog, Env: pc.Env}, c.Typ, catalog.TypeRef{OID: to.Type, Mod: to.Mod})
+		cast, err := bind.Assignment(ctx, bind.Options{Catalog: pc.Catalog, Env: pc.Env}, c.Typ, catalog.TypeRef{OID: to.Type, Mod: to.Mod, Domain: to.Domain})
 		switch {
 		case err != nil:
 			return err

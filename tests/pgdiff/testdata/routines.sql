@@ -83,6 +83,31 @@ CREATE FUNCTION standard(a int, b text) RETURNS text RETURN b || add2(a);
 CREATE FUNCTION atomic(a int) RETURNS bigint LANGUAGE sql BEGIN ATOMIC SELECT 1; SELECT count(*) FROM item WHERE id > a; END;
 SELECT standard(1, 'x'), atomic(1);
 
+-- Enums, domains, composite types and the rows of tables.
+CREATE TYPE mood AS ENUM ('sad', 'glad');
+CREATE DOMAIN positive AS int CHECK (VALUE > 0);
+CREATE TYPE point2 AS (x int, y numeric(3,1));
+CREATE FUNCTION cheer(m mood DEFAULT 'sad') RETURNS mood LANGUAGE sql AS $$SELECT greatest(m, 'glad')$$;
+CREATE FUNCTION less(p positive) RETURNS positive LANGUAGE sql AS 'SELECT p - 1';
+CREATE FUNCTION place(a int) RETURNS point2 LANGUAGE sql AS 'SELECT a, a / 3.0';
+CREATE FUNCTION swap(p point2) RETURNS point2 LANGUAGE sql AS 'SELECT ROW(p.y, $1.x)::point2';
+CREATE FUNCTION items(above item.id%TYPE) RETURNS SETOF item LANGUAGE sql AS 'SELECT * FROM item WHERE id > above ORDER BY id';
+CREATE FUNCTION label(i item) RETURNS text LANGUAGE sql AS 'SELECT i.id || i.name';
+SELECT cheer()::text, cheer('glad')::text, less(2), place(1)::text, (place(2)).y, swap(place(4))::text, (pair(1)).*;
+SELECT less(0);
+SELECT less(1);
+SELECT cheer(1);
+SELECT * FROM place(5), items(1);
+SELECT label(i), (items(2)).name FROM item i ORDER BY 1;
+SELECT pg_get_functiondef(oid), oid::regprocedure::text FROM pg_proc WHERE proname IN ('cheer', 'less', 'swap', 'items', 'label') ORDER BY proname;
+DROP TYPE mood;
+DROP FUNCTION cheer(mood), less(positive), swap, place, items, label(item);
+CREATE VIEW sums AS SELECT add2(id) AS a, add2(b => 5, a => id) AS b, n.name FROM item, names(id) n;
+CREATE INDEX ON item (add2(n));
+SELECT * FROM sums ORDER BY 1, 3;
+SELECT id FROM item WHERE add2(n) = 22;
+DROP VIEW sums;
+
 -- Definitions that are refused.
 CREATE FUNCTION bad() RETURNS int LANGUAGE sql AS 'SELECT true';
 CREATE FUNCTION bad() RETURNS int LANGUAGE sql AS 'SELECT 1, 2';

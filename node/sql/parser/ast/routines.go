@@ -23,5 +23,10 @@ const (
 	FunctionParameterMode_FUNC_PARAM_VARIADIC = pg.FunctionParameterMode_FUNC_PARAM_VARIADIC
 	ObjectType_OBJECT_FUNCTION                = pg.ObjectType_OBJECT_FUNCTION
 	ObjectType_OBJECT_PROCEDURE               = pg.ObjectType_OBJECT_PROCEDURE
+	ObjectType_OBJECT_TRIGGER                 = pg.ObjectType_OBJECT_TRIGGER
+	AlterTableType_AT_DisableTrig             = pg.AlterTableType_AT_DisableTrig
+	AlterTableType_AT_EnableAlwaysTrig        = pg.AlterTableType_AT_EnableAlwaysTrig
+	AlterTableType_AT_EnableReplicaTrig       = pg.AlterTableType_AT_EnableReplicaTrig
+	AlterTableType_AT_EnableTrig              = pg.AlterTableType_AT_EnableTrig
 	ObjectType_OBJECT_ROUTINE                 = pg.ObjectType_OBJECT_ROUTINE
 )

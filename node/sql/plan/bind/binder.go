@@ -61,6 +61,8 @@ type Options struct {
 	Stored bool
 	// written keeps expressions as they were written: nothing is computed, and nothing can be. See Definition.
 	written bool
+	// oldAndNew says that a definition is the WHEN condition of a trigger.
+	oldAndNew bool
 	// reread says that the text is what Definition has printed, with no schemas in its names.
 	reread bool
 }
@@ -94,7 +96,7 @@ type Binder struct {
 	bound, expanded int
 	numbers         types.Expansion         // of the literals
 	operatorSchemas map[textLocation]string // see qualifyOperator
-	// unwritten: the statement has a call that Definition would not write as it was meant.
+	// unwritten: the statement has a call or a row that Definition would not write as it was meant.
 	unwritten bool
 	Result    Result
 }

@@ -141,6 +141,8 @@ func (b *Binder) expandFields(x *exprCtx, n *ast.Node) (fields []target, ok bool
 	row, direct := e.(*expr.Row)
 	if col, ok := e.(*expr.Col); ok {
 		row = b.records[col.ID]
+	} else if call, ok := e.(*expr.Call); ok {
+		row = fieldsAsRow(call.Routine)
 	}
 	switch {
 	case row == nil && e.Type() == types.OIDRecord:

@@ -51,6 +51,9 @@ func (b *Binder) computed(t *catalog.Table) (out logical.Computed, err error) {
 	if out.Indexes, err = b.indexExprs(t); err != nil {
 		return out, err
 	}
+	if out.Triggers, err = b.triggers(t); err != nil {
+		return out, err
+	}
 	for i := range t.Columns {
 		c := &t.Columns[i]
 		if c.Generated == "" {

@@ -52,11 +52,18 @@ func define(ctx context.Context, opts Options, text string, table *catalog.Table
 	}
 	b := New(ctx, sts[0], opts)
 	sc, names := &scope{}, map[expr.ColID]string{}
-	if table != nil {
+	if opts.oldAndNew {
+		sc = b.oldAndNew(table).scope
+		for _, it := range sc.items {
+			for _, c := range it.cols {
+				names[c.ID] = it.alias + "." + catalog.QuoteIdent(c.Name)
+			}
+		}
+	} else if table != nil {
 		var row []logical.Column
 		for _, c := range table.Columns {
 			id := b.newID()
-			row, names[id] = append(row, logical.Column{ID: id, Name: c.Name, Typ: c.Type.OID, Mod: c.Type.Mod}), c.Name
+			row, names[id] = append(row, logical.Column{ID: id, Name: c.Name, Typ: c.Type.OID, Mod: c.Type.Mod}), catalog.QuoteIdent(c.Name)
 		}
 		sc.items = []*nsItem{newItem(table.Name, row)}
 	}
@@ -73,5 +80,5 @@ func define(ctx context.Context, opts Options, text string, table *catalog.Table
 	}
 	env := types.DefaultEnv()
 	env.Names = opts.Env.Names
-	return expr.Definition(e, env, func(id expr.ColID) string { return catalog.QuoteIdent(names[id]) }, catalog.QuoteIdent)
+	return expr.Definition(e, env, func(id expr.ColID) string { return names[id] }, catalog.QuoteIdent)
 }

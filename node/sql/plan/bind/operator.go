@@ -108,7 +108,7 @@ func (b *Binder) plainOperator(x *exprCtx, op string, n *ast.A_Expr) (expr.Expr,
 		return nil, err
 	}
 	if lr, ok := l.(*expr.Row); ok {
-		if rr, ok := r.(*expr.Row); ok {
+		if rr, ok := r.(*expr.Row); ok && !x.comparesRecords(lr, rr) {
 			return b.rowCompare(op, lr.Args, rr.Args, n.Location)
 		}
 	}
@@ -328,7 +328,7 @@ func (b *Binder) distinctFrom(x *exprCtx, n *ast.A_Expr) (expr.Expr, error) {
 	}
 	lr, lok := l.(*expr.Row)
 	rr, rok := r.(*expr.Row)
-	if lok && rok {
+	if lok && rok && !x.comparesRecords(lr, rr) {
 		return b.rowDistinct(lr.Args, rr.Args, neg, n.Location)
 	}
 	cl, cr, cmp, err := b.pairOperator("=", l, r, n.Location)

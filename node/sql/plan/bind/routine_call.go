@@ -1,11 +1,12 @@
 package bind
 
 import (
+	"cmp"
 	"context"
-	"maps"
 	"slices"
 
 	"github.com/jackc/pgerrcode"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
@@ -20,24 +21,42 @@ import (
 // routineSite describes a call of a user's routine whose arguments are in order and coerced, and packs VARIADIC ones.
 func (b *Binder) routineSite(c *candidate, args []expr.Expr, loc int32) (*builtins.RoutineCall, []expr.Expr) {
 	f := c.routine
+	as := b.views.as
+	b.views.as = 0 // also within a view, the right must be the current role's
 	b.needs(f, catalog.PrivExecute)
+	b.views.as = as
 	b.uses(f.ID, loc)
 	b.Result.Calls = true
 	p, _ := polymorphic(typesOf(args), c.args, types.OIDVoid)
-	call := &builtins.RoutineCall{OID: types.OID(f.ID), Result: p.resolve(f.Result)}
-	for _, a := range f.Args {
-		call.Args = append(call.Args, p.resolve(a.Type))
-	}
-	call.Fields = ResultFields(f, call.Args)
+	call := Site(b.opts.Env, f, p.resolve)
 	if c.variadic {
 		args = packVariadic(c, args)
 	}
 	return call, args
 }
 
-// ResultFields returns the columns of a routine's result, given the types of its parameters. It returns nil unless
-// OUT parameters make the result a record.
-func ResultFields(f *catalog.Function, args []types.OID) (out []builtins.Field) {
+// Site describes a call of a routine. resolve gives the polymorphic types their meaning.
+func Site(env *types.Env, f *catalog.Function, resolve func(types.OID) types.OID) *builtins.RoutineCall {
+	call := &builtins.RoutineCall{OID: types.OID(f.ID), Result: baseType(env, resolve(f.Result))}
+	for _, a := range f.Args {
+		call.Args = append(call.Args, baseType(env, resolve(a.Type)))
+	}
+	call.Fields = resultFields(f, call.Args)
+	return call
+}
+
+// baseType returns the type of a domain's values, and any other type as it is. A domain that can't be had stays: the
+// cast to it reports why.
+func baseType(env *types.Env, t types.OID) types.OID {
+	if r, err := env.Declare(t, -1); err == nil {
+		return r.OID
+	}
+	return t
+}
+
+// resultFields returns the columns of a routine's result, given the types of its parameters. It returns nil unless OUT
+// parameters make the result a record.
+func resultFields(f *catalog.Function, args []types.OID) (out []builtins.Field) {
 	if f.Result != types.OIDRecord {
 		return nil
 	}
@@ -46,6 +65,9 @@ func ResultFields(f *catalog.Function, args []types.OID) (out []builtins.Field) 
 			continue
 		}
 		field := builtins.Field{Name: a.Name, Type: args[i], Mod: -1}
+		if a.Type.Element().IsDomain() {
+			field.Domain = a.Type
+		}
 		if field.Name == "" {
 			field.Name = "column" + itoa(len(out)+1)
 		}
@@ -161,6 +183,8 @@ func (b *Binder) defineColumns(call *builtins.RoutineCall, defs []*ast.Node, loc
 	case open || len(defs) == 0:
 	case call.Result == types.OIDRecord:
 		return b.errorf(defs[0].GetColumnDef().Location, pgerrcode.SyntaxError, "a column definition list is redundant for a function with OUT parameters")
+	case call.Result.IsComposite():
+		return b.errorf(defs[0].GetColumnDef().Location, pgerrcode.SyntaxError, "a column definition list is redundant for a function returning a named composite type")
 	default:
 		return b.errorf(defs[0].GetColumnDef().Location, pgerrcode.SyntaxError, "a column definition list is only allowed for functions returning \"record\"")
 	}
@@ -173,7 +197,11 @@ func (b *Binder) defineColumns(call *builtins.RoutineCall, defs []*ast.Node, loc
 		if slices.ContainsFunc(call.Fields, func(f builtins.Field) bool { return f.Name == d.Colname }) {
 			return b.errorf(-1, pgerrcode.DuplicateColumn, "column name \"%s\" specified more than once", d.Colname)
 		}
-		call.Fields = append(call.Fields, builtins.Field{Name: d.Colname, Type: t, Mod: mod})
+		r, err := b.opts.Env.Declare(t, mod)
+		if err != nil {
+			return err
+		}
+		call.Fields = append(call.Fields, builtins.Field{Name: d.Colname, Type: r.OID, Mod: r.Mod, Domain: r.Domain})
 	}
 	return nil
 }
@@ -242,25 +270,56 @@ func (b *Binder) callStmt(n *ast.FuncCall) (logical.Node, error) {
 // Assignment returns an expression that converts parameter $1 as an assignment does. It returns nil if there is no such
 // cast.
 func Assignment(ctx context.Context, opts Options, from types.OID, to catalog.TypeRef) (expr.Expr, error) {
-	e, _, err := New(ctx, nil, opts).coerce(&expr.Param{Number: 1, Typ: from, Location: -1}, to.OID, to.Mod, assignment, -1)
+	e, _, err := New(ctx, nil, opts).coerce(&expr.Param{Number: 1, Typ: from, Location: -1}, cmp.Or(to.Domain, to.OID), to.Mod, assignment, -1)
 	return e, err
 }
 
 // IsPolymorphic reports whether a parameter of this type takes arguments of many types.
 func IsPolymorphic(t types.OID) bool { return isPolymorphic(t) }
 
-// PinStatement pins the names in a statement of a function's body, and returns the objects that it uses.
+// PinStatement fixes the meaning of the names in a statement of a function's body, and returns the objects that it uses.
+// Relations get their schemas' names.
 func PinStatement(ctx context.Context, opts Options, text string) (string, []catalog.ID, error) {
 	sts, err := parser.Parse(text)
 	if err != nil {
 		return "", nil, err
 	}
-	opts.Uses = &Uses{}
-	b := New(ctx, sts[0], opts)
-	if _, err := b.Bind(sts[0].Node); err != nil {
+	tree, withs := proto.CloneOf(sts[0].Node), []string{} // REQUIRES: all sessions share the tree
+	ast.Walk(tree, func(m proto.Message) {
+		if with, ok := m.(*ast.CommonTableExpr); ok {
+			withs = append(withs, with.Ctename)
+		}
+	})
+	var used []catalog.ID
+	ast.Walk(tree, func(m proto.Message) {
+		if l, ok := m.(*ast.LockingClause); ok { // it names aliases
+			for _, n := range l.LockedRels {
+				withs = append(withs, n.GetRangeVar().Relname)
+			}
+		}
+		v, ok := m.(*ast.RangeVar)
+		if !ok || v.Schemaname == "" && slices.Contains(withs, v.Relname) {
+			return
+		}
+		if rel, _ := opts.Catalog.Relation(ctx, v.Catalogname, v.Schemaname, v.Relname); rel != nil { // Bind reports errors
+			v.Schemaname = rel.Schema
+			if rel.Table != nil {
+				used = append(used, rel.Table.ID)
+			} else if rel.View != nil {
+				used = append(used, rel.View.ID)
+			}
+		}
+	})
+	if text, err = parser.Deparse(tree); err == nil {
+		sts, err = parser.Parse(text)
+	}
+	if err != nil {
 		return "", nil, err
 	}
-	used := slices.Collect(maps.Keys(b.Result.Tables))
+	opts.Uses = &Uses{}
+	if _, err := New(ctx, sts[0], opts).Bind(sts[0].Node); err != nil {
+		return "", nil, err
+	}
 	for _, o := range opts.Uses.Objects {
 		used = append(used, o.ID)
 	}

@@ -18,8 +18,9 @@ import (
 
 // Routines is a Catalog that has the functions and procedures of users.
 type Routines interface {
-	// Overloads finds those of a name. An empty schema means the search path.
-	Overloads(ctx context.Context, database, schema, name string) (catalog.Overloads, error)
+	// Overloads finds those of a name. An empty schema means the search path. stored says that the name is in a
+	// definition that the catalog keeps.
+	Overloads(ctx context.Context, database, schema, name string, stored bool) (catalog.Overloads, error)
 }
 
 // callee is what the name of a call may mean.
@@ -36,9 +37,10 @@ func (b *Binder) callee(n *ast.FuncCall) (out callee, err error) {
 	}
 	parts = parts[len(parts)-3:]
 	out.builtIn = parts[1] == "" || catalog.IsVirtualSchema(parts[1])
-	// In a view, each function of a user has a pinned name. No later one takes the place of a built-in one.
-	if r, ok := b.opts.Catalog.(Routines); ok && !(b.views.stored && out.builtIn) {
-		out.Overloads, err = r.Overloads(b.ctx, parts[0], parts[1], parts[2])
+	// In stored text, each function of a user has a pinned name. No later one takes the place of a built-in one.
+	stored := b.st != b.own || b.views.stored
+	if r, ok := b.opts.Catalog.(Routines); ok && !(stored && out.builtIn) {
+		out.Overloads, err = r.Overloads(b.ctx, parts[0], parts[1], parts[2], stored)
 	}
 	return out, b.at(err, n.Location)
 }
@@ -132,6 +134,9 @@ func (b *Binder) candidates(of callee, name string, shape callShape, withOut boo
 			c.params = f.Args
 		}
 		if shape.fit(&c) {
+			for i, t := range c.args {
+				c.args[i] = baseType(b.opts.Env, t)
+			}
 			out = append(out, c)
 		}
 	}

@@ -239,6 +239,7 @@ func (b *Binder) systemColumn(it *nsItem, name string) expr.Expr {
 
 // wholeRow is a reference to a FROM item as a record.
 func (b *Binder) wholeRow(it *nsItem) expr.Expr {
+	b.unwritten = b.unwritten || b.opts.oldAndNew // the row must follow the table's columns
 	r := &expr.Row{}
 	for _, c := range it.whole {
 		if c.value == nil {

@@ -35,6 +35,13 @@ func (b *Binder) orVariable(name []string, loc int32, column expr.Expr, missing 
 		return column, missing
 	}
 	e, err := vars.Variable(name, missing == nil)
+	if last := len(name) - 1; e == nil && err == nil && missing != nil && last > 0 {
+		if e, err = vars.Variable(name[:last], false); e != nil && e.Type().IsComposite() {
+			e, err = b.variableField(e, name[last], loc)
+		} else {
+			e = nil
+		}
+	}
 	switch {
 	case err != nil:
 		return nil, b.at(err, loc)
@@ -43,6 +50,19 @@ func (b *Binder) orVariable(name []string, loc int32, column expr.Expr, missing 
 	}
 	b.noteParams(e)
 	return e, nil
+}
+
+// variableField returns a field of a variable of a composite type, or all of them for "*".
+func (b *Binder) variableField(e expr.Expr, name string, loc int32) (expr.Expr, error) {
+	if name != "*" {
+		return b.field(e, name, loc)
+	}
+	fields, err := b.fieldsOf(e, loc)
+	row := &expr.Row{}
+	for _, f := range fields {
+		row.Args, row.Names = append(row.Args, f.e), append(row.Names, f.name)
+	}
+	return row, err
 }
 
 func isUnknownName(err error) bool {

@@ -16,6 +16,14 @@ type Computed struct {
 	// Indexes has the indexes that are not plain, by ID.
 	Indexes   map[catalog.ID]*IndexExprs
 	Generated []Generated
+	// Triggers are those that are not disabled, in the order in which they fire.
+	Triggers []Trigger
+}
+
+// Trigger is a trigger with its WHEN condition, if it has one. Its slots are the old row's columns, then the new row's.
+type Trigger struct {
+	*catalog.Trigger
+	Condition expr.Expr
 }
 
 // IndexExprs are the expressions of an index.
