@@ -64,19 +64,7 @@ func Extensions() []*Extension { return extensions }
 
 // ExtensionByName returns an available extension, or nil.
 func ExtensionByName(name string) *Extension {
-	return firstExtension(func(x *Extension) bool { return x.Name == name })
-}
-
-// ExtensionOfType returns the extension that has a type, or nil.
-func ExtensionOfType(oid types.OID) *Extension {
-	if !types.OfExtension(oid) {
-		return nil
-	}
-	return firstExtension(func(x *Extension) bool { return slices.Contains(x.Types, oid) })
-}
-
-func firstExtension(is func(*Extension) bool) *Extension {
-	if i := slices.IndexFunc(extensions, is); i >= 0 {
+	if i := slices.IndexFunc(extensions, func(x *Extension) bool { return x.Name == name }); i >= 0 {
 		return extensions[i]
 	}
 	return nil
