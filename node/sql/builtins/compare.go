@@ -3,8 +3,10 @@ package builtins
 import (
 	"strings"
 
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
+	"github.com/jackc/pgerrcode"
 )
 
 // cmpSuffixes are how PostgreSQL names the six comparisons of a type: int4eq, int4lt ...
@@ -104,14 +106,33 @@ func compareFuncs(r *registry) {
 	}
 	r.comparisonsNamed([6]string{"array_eq", "array_ne", "array_lt", "array_le", "array_gt", "array_ge"}, "btarraycmp", std)
 	r.pick("array_larger", "array_smaller", std)
-	r.comparisonsNamed([6]string{"record_eq", "record_ne", "record_lt", "record_le", "record_gt", "record_ge"}, "btrecordcmp", std)
-	r.comparisonsNamed([6]string{"record_image_eq", "record_image_ne", "", "", "", ""}, "", std)
+	r.comparisonsNamed([6]string{"record_eq", "record_ne", "record_lt", "record_le", "record_gt", "record_ge"}, "btrecordcmp", compareRecords)
+	r.comparisonsNamed([6]string{"record_image_eq", "record_image_ne", "", "", "", ""}, "", compareRecords)
 	r.comparisons("oidvector", "btoidvectorcmp", std)
 	r.comparisonsNamed([6]string{"xideq", "xidneq", "", "", "", ""}, "", std)
 	r.comparisonsNamed([6]string{"cideq", "", "", "", "", ""}, "", std)
 	r.comparisons("xid8", "xid8cmp", std)
 
 	crossDateCompare(r)
+}
+
+// compareRecords orders records that may be of different types. It fails once it meets fields that have no common order.
+func compareRecords(ctx *EvalContext, a, b types.Datum) int {
+	x, y := a.Record(), b.Record()
+	for i := range min(len(x.Values), len(y.Values)) {
+		t, u := x.Types[i], y.Types[i]
+		if t != u && (types.KindOf(t) != types.KindOf(u) || t.IsEnum() || u.IsEnum()) {
+			ctx.refusal = pgerror.New(pgerrcode.DatatypeMismatch, "cannot compare dissimilar column types %s and %s at record column %d", types.TypeName(t), types.TypeName(u), i+1)
+			return 0
+		}
+		if c := types.Comparator(t)(x.Values[i], y.Values[i]); c != 0 {
+			return c
+		}
+	}
+	if len(x.Values) != len(y.Values) {
+		ctx.refusal = pgerror.New(pgerrcode.DatatypeMismatch, "cannot compare record types with different numbers of columns")
+	}
+	return 0
 }
 
 // crossDateCompare compares dates, timestamps and timestamptz with each other.

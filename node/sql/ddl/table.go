@@ -386,9 +386,6 @@ func indexable(oid types.OID) error {
 	if !ok {
 		return pgerror.New(pgerrcode.UndefinedObject, "type with OID %d does not exist", oid)
 	}
-	if oid.Element().IsComposite() {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "an index on a value of a composite type is not supported yet")
-	}
 	switch t.Name {
 	case "json", "xml", "point", "line", "lseg", "box", "path", "polygon", "circle", "xid", "cid", "aclitem", "txid_snapshot", "pg_snapshot", "jsonpath":
 		return pgerror.New(pgerrcode.UndefinedObject, "data type %s has no default operator class for access method \"btree\"", types.FormatType(oid, -1)).

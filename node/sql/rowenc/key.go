@@ -20,9 +20,11 @@ import (
 	"github.com/cockroachdb/apd/v3"
 
 	"github.com/atolldb/atoll/node/encoding"
+	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/pgnumeric"
 	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
+	"github.com/jackc/pgerrcode"
 )
 
 // Tags of encodings that package encoding does not have. Part of the on-disk format.
@@ -54,7 +56,7 @@ func AppendKey(dst []byte, oid types.OID, d types.Datum, dir encoding.Direction,
 		return encoding.AppendFloat(dst, d.Float(), dir), nil
 	case types.KindString:
 		if oid == types.OIDJSON {
-			return nil, fmt.Errorf("rowenc: type json has no order: it can't be a key column")
+			return nil, pgerror.New(pgerrcode.UndefinedFunction, "could not identify a comparison function for type json")
 		}
 		s := d.Str()
 		if oid == types.OIDBPChar {
@@ -106,7 +108,13 @@ func appendDeepKey(dst []byte, oid types.OID, d types.Datum) ([]byte, error) {
 		return dst, nil
 	case types.KindRecord:
 		r := d.Record()
-		return appendElements(append(dst, tagRecord), func(i int) types.OID { return r.Types[i] }, r.Values)
+		field := func(i int) types.OID { return r.Types[i] }
+		if !oid.IsComposite() {
+			return appendElements(append(dst, tagRecord), field, r.Values)
+		}
+		// As one string of bytes, so that a reader can pass over the fields without knowing their types.
+		fields, err := appendElements(nil, field, r.Values)
+		return encoding.AppendBytes(append(dst, tagRecord), fields, asc), err
 	case types.KindJSON:
 		v, err := types.ParseJSON(d.Str(), nil)
 		if err != nil {
@@ -345,7 +353,7 @@ func malformed(oid types.OID, b []byte) error {
 
 const maxKeyDepth = 8000 // above what jsonb allows
 
-// skipDeep passes over an array or a jsonb value. A record's encoding is only ever compared.
+// skipDeep passes over an array, a composite or a jsonb value. An anonymous record's encoding is only ever compared.
 func skipDeep(b []byte, oid types.OID, dir encoding.Direction) ([]byte, error) {
 	t, ok := types.Lookup(oid)
 	if !ok || len(b) == 0 {
@@ -355,6 +363,9 @@ func skipDeep(b []byte, oid types.OID, dir encoding.Direction) ([]byte, error) {
 	switch tag := invert(b[0], dir); {
 	case tag == tagJSON && oid == types.OIDJSONB:
 		return skipJSON(b[1:], dir, 0)
+	case tag == tagRecord && oid.IsComposite():
+		_, rest, err := encoding.DecodeBytes(b[1:], nil, dir)
+		return rest, err
 	case tag == tagArray && (t.IsArray() || t.IsVector()):
 		for b = b[1:]; len(b) > 0; {
 			mark := invert(b[0], dir)

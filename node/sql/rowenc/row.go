@@ -42,8 +42,8 @@ const (
 	extKind      = 15 // byte kind, uvarint length, bytes
 
 	extRecord = 1 // per field: uvarint type, tagged value
-	// extNamedRecord has the names first: a uvarint length, and within it each name with its own. Only temporary
-	// files have it: no column of a table is a record.
+	// extNamedRecord has the names first: a uvarint length, and within it each name with its own. Values of
+	// composite types have it.
 	extNamedRecord = 2
 )
 

@@ -33,10 +33,17 @@ SELECT s.* FROM trip, unnest((r).stops) s;
 SELECT * FROM unnest(ARRAY['(1,2,a,light)', NULL]::spot[]) WITH ORDINALITY;
 SELECT ROW((at).*, id)::text, (ROW(1, 'a'::text)).* FROM trip WHERE id = 1;
 DROP TYPE shade;
--- differs: not supported yet.
-CREATE INDEX ON trip (at);
--- differs: not supported yet.
-CREATE INDEX ON trip ((ROW(id, 1, 'a', NULL)::spot));
+CREATE INDEX ON trip (at DESC, id);
+CREATE UNIQUE INDEX ON trip (at);
+SELECT id, at::text FROM trip ORDER BY at DESC, id;
+CREATE TABLE keyed (s spot, l spot[], n int, PRIMARY KEY (s, l, n));
+INSERT INTO keyed VALUES ('(1,2,a,)', '{"(1,,,)"}', 1), ('(1,2,,)', '{}', 2), ('(1,2,"",light)', '{NULL}', 3), ('(-1,,,)', '{}', 4);
+INSERT INTO keyed VALUES ('(1,2.0,a,)', '{"(1,,,)"}', 1);
+SELECT n, s::text, l::text FROM keyed WHERE n > 0 ORDER BY s;
+DROP TABLE keyed;
+SELECT ROW(1, 2, 'a', NULL)::spot = ROW('a', NULL, NULL)::route;
+SELECT (r).f1, (r).* FROM (SELECT ROW(1, 2.0) AS r) s;
+SELECT ROW(1, 1.1) = ANY (ARRAY[ROW(7, 7.7), ROW(1, 1.1)]);
 CREATE INDEX ON trip (((at).x));
 SELECT id FROM trip WHERE (at).x = 2;
 ALTER TABLE trip ADD COLUMN other spot DEFAULT '(9,,,light)';

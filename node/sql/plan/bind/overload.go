@@ -222,7 +222,7 @@ func isPolymorphic(t types.OID) bool {
 }
 
 func elemType(t types.OID) types.OID {
-	if ty, ok := types.Lookup(t); ok && (ty.IsArray() || ty.IsVector()) {
+	if ty, ok := types.Lookup(t); ok && (ty.IsArray() || ty.IsVector() || t == types.OIDRecordArray) {
 		return ty.Elem
 	}
 	return 0

@@ -224,7 +224,7 @@ func (b *Binder) finishSelect(q *selectBody) (*query, error) {
 		if c.ID == 0 {
 			c.ID = b.newID()
 		}
-		if r, ok := t.e.(*expr.Row); ok && len(r.Names) == len(r.Args) {
+		if r, ok := t.e.(*expr.Row); ok {
 			if b.records == nil {
 				b.records = map[expr.ColID]*expr.Row{}
 			}
