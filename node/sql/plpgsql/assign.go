@@ -53,8 +53,8 @@ func (s *assignment) run(f *frame) (flow, error) {
 	if err := f.assign(s.to, v); err != nil {
 		return goesOn, err
 	}
-	// The array is a copy. A domain needs its check after each change.
-	f.slots[s.to.v.slot].private = s.to.field == "" && v.d.Kind() == types.KindArray && old.t.Domain == 0
+	// The array is a copy, unless nothing was assigned. A domain needs its check after each change.
+	f.slots[s.to.v.slot].private = s.to.field == "" && v.d.Kind() == types.KindArray && v.d != old.d && old.t.Domain == 0
 	return goesOn, nil
 }
 

@@ -25,18 +25,23 @@ type plFunction struct {
 
 func plDefinition(f *catalog.Function, site *builtins.RoutineCall) plpgsql.Definition {
 	def := plpgsql.Definition{Name: f.Name, Signature: f.Signature(), Body: f.Body, Set: f.Set, Procedure: f.Procedure,
-		MayCommit: f.Procedure && !f.SecurityDefiner && len(f.Settings) == 0, Result: plpgsql.Type{OID: site.Result, Mod: -1}}
+		MayCommit: f.Procedure && !f.SecurityDefiner && len(f.Settings) == 0, Result: declaredAs(f.Result, site.Result)}
 	for i, a := range f.Args {
-		t := site.Args[i]
-		if a.Type.Element().IsDomain() {
-			t = a.Type // assignments to the parameter are checked
-		}
-		def.Params = append(def.Params, plpgsql.Param{Name: a.Name, Type: plpgsql.Type{OID: t, Mod: -1}, In: a.Mode.In(), Out: a.Mode.Out()})
+		def.Params = append(def.Params, plpgsql.Param{Name: a.Name, Type: declaredAs(a.Type, site.Args[i]), In: a.Mode.In(), Out: a.Mode.Out()})
 	}
 	for _, field := range site.Fields {
 		def.Result.Fields = append(def.Result.Fields, plpgsql.Field{Name: field.Name, Type: plpgsql.Type{OID: field.Type, Mod: field.Mod, Domain: field.Domain}})
 	}
 	return def
+}
+
+// declaredAs returns the type of a parameter or result. A call knows only the base type of a domain, and the
+// interpreter must make its checks.
+func declaredAs(declared, called types.OID) plpgsql.Type {
+	if declared.Element().IsDomain() {
+		return plpgsql.Type{OID: declared, Mod: -1}
+	}
+	return plpgsql.Type{OID: called, Mod: -1}
 }
 
 func (s *Session) compilePL(ctx context.Context, f *catalog.Function, site *builtins.RoutineCall) (*plFunction, error) {

@@ -55,6 +55,12 @@ func TestHandlersAndConflicts(t *testing.T) {
 		a.run("RESET default_transaction_isolation")
 		require.NoError(t, collide(a, b, guarded))
 		require.Equal(t, "42 3", a.run("SELECT v FROM t ORDER BY id"))
+
+		require.NoError(t, collide(a, b, `DO $$ BEGIN
+			PERFORM FROM t WHERE id = 1 FOR UPDATE NOWAIT;
+		EXCEPTION WHEN lock_not_available THEN UPDATE t SET v = 0 WHERE id = 2;
+		END $$`))
+		require.Equal(t, "52 0", a.run("SELECT v FROM t ORDER BY id"), "a lock that is taken is no conflict")
 	})
 }
 

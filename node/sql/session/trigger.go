@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -33,7 +34,7 @@ type triggerBody struct {
 }
 
 func (s *Session) compileTrigger(ctx context.Context, f *catalog.Function, t *catalog.Table) (_ *triggerBody, err error) {
-	b := &triggerBody{row: plpgsql.Type{OID: types.OIDRecord, Mod: -1}, visible: visiblePositions(t)}
+	b := &triggerBody{row: plpgsql.Type{OID: cmp.Or(types.DefinedBy(uint32(t.ID)), types.OIDRecord), Mod: -1}, visible: visiblePositions(t)}
 	for _, i := range b.visible {
 		c := &t.Columns[i]
 		b.row.Fields = append(b.row.Fields, plpgsql.Field{Name: c.Name, Type: plType(types.Ref{OID: c.Type.OID, Mod: c.Type.Mod, Domain: c.Type.Domain})})

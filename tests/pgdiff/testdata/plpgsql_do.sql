@@ -98,6 +98,7 @@ BEGIN
   RAISE WARNING '%', a[50000];
   v[1] := 'a'; v[2] := 'abc';
 END $$;
+DO $$ DECLARE a int[] := '{1,2}'; b int[] := a; BEGIN a[1:2] := NULL; a[1] := 5; RAISE WARNING '% %', a, b; END $$;
 DO $$ DECLARE m int[] := '{{1,2},{3,4}}'; BEGIN m[3][1] := 1; END $$;
 DO $$ DECLARE m int[] := '{{1,2},{3,4}}'; BEGIN m[1] := 1; END $$;
 DO $$ DECLARE a int[]; BEGIN a[NULL] := 1; END $$;

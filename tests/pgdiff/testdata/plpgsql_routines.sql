@@ -163,3 +163,15 @@ END $$;
 SELECT * FROM items();
 ALTER TABLE item DROP name, ADD weight int DEFAULT 5;
 SELECT * FROM items();
+CREATE FUNCTION less(n positive, step int) RETURNS positive LANGUAGE plpgsql AS $$
+BEGIN
+  IF step > 5 THEN n := n - step; END IF;
+  RETURN n - step;
+END $$;
+SELECT less(3, 1) + 0;
+SELECT less(3, 3) + 0;
+SELECT less(3, NULL) + 0;
+SELECT less(3, 6) + 0;
+CREATE FUNCTION lesser(n int) RETURNS TABLE (a positive, b int) LANGUAGE plpgsql AS $$ BEGIN a := n; RETURN NEXT; END $$;
+SELECT a + 0 FROM lesser(1);
+SELECT a + 0 FROM lesser(0);
