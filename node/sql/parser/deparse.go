@@ -44,21 +44,61 @@ func DeparseExpr(n *ast.Node) (string, error) {
 
 // Deparse prints a statement as SQL.
 func Deparse(n *ast.Node) (string, error) {
-	return pg.Deparse(&pg.ParseResult{Version: grammarVersion, Stmts: []*pg.RawStmt{{Stmt: n}}})
+	text, _, err := deparse(n)
+	return text, err
 }
 
-// DeparseExactly is Deparse for text that is stored. It fails with 0A000 unless the text parses to the same tree:
-// a pair of parentheses that the library leaves out would change results.
+// DeparseExactly is Deparse that fails with 0A000 unless the text parses to the same tree.
 func DeparseExactly(n *ast.Node) (string, error) {
-	text, err := Deparse(n)
-	if err != nil {
-		return "", err
+	text, exact, err := deparse(n)
+	if err == nil && !exact {
+		return "", pgerror.New(pgerrcode.FeatureNotSupported, "this query cannot be stored").WithDetail("Its text would be: %s", text)
 	}
-	if sts, err := Parse(text); err != nil || len(sts) != 1 || !proto.Equal(essence(n), essence(sts[0].Node)) {
-		return "", pgerror.New(pgerrcode.FeatureNotSupported, "this query cannot be stored").
-			WithDetail("Its text would be: %s", text)
+	return text, err
+}
+
+// deparse reports whether its text parses to the same tree. The library leaves out some parentheses that matter, as
+// in (NOT a) IS NULL. If it does, each operation is put into a call, and the function's name is cut from the text.
+func deparse(n *ast.Node) (text string, exact bool, err error) {
+	write := func(n *ast.Node) (string, error) {
+		return pg.Deparse(&pg.ParseResult{Version: grammarVersion, Stmts: []*pg.RawStmt{{Stmt: n}}})
 	}
-	return text, nil
+	same := func(text string) bool {
+		sts, err := Parse(text)
+		return err == nil && len(sts) == 1 && proto.Equal(essence(n), essence(sts[0].Node))
+	}
+	if text, err = write(n); err != nil || same(text) {
+		return text, err == nil, err
+	}
+	name := "parentheses"
+	for strings.Contains(text, name) {
+		name += "_"
+	}
+	full, err := write(inCalls(n, name))
+	if full = strings.ReplaceAll(full, name, ""); err == nil && same(full) {
+		return full, true, nil
+	}
+	return text, false, nil
+}
+
+// inCalls returns a copy of a tree in which each operation is the argument of a function.
+func inCalls(n *ast.Node, function string) *ast.Node {
+	n = proto.CloneOf(n)
+	var operations []*ast.Node
+	ast.Walk(n, func(m proto.Message) {
+		e, _ := m.(*ast.Node)
+		name := e.GetFuncCall().GetFuncname()
+		atTimeZone := len(name) == 2 && name[1].GetString_().GetSval() == "timezone" && e.GetFuncCall().Funcformat == pg.CoercionForm_COERCE_SQL_SYNTAX
+		if e.GetAExpr() != nil || e.GetBoolExpr() != nil || e.GetNullTest() != nil || e.GetBooleanTest() != nil ||
+			e.GetCollateClause() != nil || e.GetSubLink().GetTestexpr() != nil || atTimeZone {
+			operations = append(operations, e)
+		}
+	})
+	for _, e := range operations {
+		e.Node = &ast.Node_FuncCall{FuncCall: &ast.FuncCall{Funcname: ast.Strings(function), Args: []*ast.Node{{Node: e.Node}},
+			Funcformat: pg.CoercionForm_COERCE_EXPLICIT_CALL}}
+	}
+	return n
 }
 
 // essence returns a copy of a tree without what only tells how it was written.
