@@ -45,6 +45,7 @@ CREATE MATERIALIZED VIEW a_kept AS SELECT who, name FROM kept;
 ALTER TABLE shop."Order" RENAME customer TO buyer; ALTER TABLE shop."Order" ADD customer int, ADD name text;
 COMMENT ON TABLE plain IS 'what''s plain';
 CREATE EXTENSION citext; CREATE EXTENSION pg_trgm SCHEMA shop; CREATE EXTENSION "uuid-ossp";
+CREATE VIEW folded AS SELECT name = 'n1' AS equal, name IN ('n1', 'n2') AS listed, name LIKE 'n%' AS alike FROM (SELECT 'N1'::citext AS name) n;
 CREATE TABLE member (mail citext PRIMARY KEY CHECK (mail <> 'root'), id uuid DEFAULT uuid_generate_v4(), bio text, words tsvector GENERATED ALWAYS AS (to_tsvector('english', bio)) STORED);
 CREATE INDEX ON member USING gin (bio shop.gin_trgm_ops, words);
 INSERT INTO member (mail, bio) VALUES ('Ann@Example', 'likes dumps'), ('bob', 'likes dumps');
@@ -59,6 +60,7 @@ const content = `SELECT (SELECT md5(string_agg(c::text, '' ORDER BY id)) FROM sh
 	|| (SELECT string_agg(pg_get_constraintdef(oid), '; ' ORDER BY conname) FROM pg_constraint WHERE contype = 'f')
 	|| (SELECT md5(string_agg(to_json(v)::text, '' ORDER BY who)) FROM shop.totals v) || (SELECT string_agg(to_json(k)::text, '') FROM a_kept k)
 	|| coalesce((SELECT ann::text FROM ann), 'nobody')
+	|| (SELECT to_json(f)::text FROM folded f)
 	|| (SELECT relacl::text FROM pg_class WHERE relname = 'plain')`
 
 // TestDumps dumps a database of each server in every format and restores it in both.

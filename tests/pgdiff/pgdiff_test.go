@@ -89,6 +89,7 @@ func TestDifferences(t *testing.T) {
 	}
 	p := connect(t)
 	t.Run("files", p.files)
+	t.Run("filled with parameters", p.filledWithParameters)
 	t.Run("rights", p.rights)
 	t.Run("user types", p.userTypes)
 	t.Run("lock rights", p.lockRights)

@@ -38,13 +38,14 @@ type session struct {
 	seqs    ddl.Sequences
 	user    *catalog.Role
 	cur     *parser.Statement
+	temp    catalog.Temp
 	// beforeCommit, if set, may fail a commit.
 	beforeCommit func() error
 }
 
 func (s *session) Catalog() *catalog.Collection { return s.col }
 func (s *session) Path() catalog.Path {
-	return catalog.Path{Database: 5, DatabaseName: "postgres", Search: []string{"$user", "public"}, User: "postgres"}
+	return catalog.Path{Database: 5, DatabaseName: "postgres", Search: []string{"$user", "public"}, User: "postgres", Temp: &s.temp}
 }
 func (s *session) SessionUser() catalog.ID { return catalog.SuperuserID }
 

@@ -123,12 +123,17 @@ func (x *Executor) emptyBesideReaders(ctx context.Context, rel *catalog.Relation
 		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "CONCURRENTLY cannot be used when the materialized view is not populated")
 	case skipData:
 		return nil, pgerror.New(pgerrcode.SyntaxError, "CONCURRENTLY and WITH NO DATA options cannot be used together")
-	case !slices.ContainsFunc(t.Indexes, func(ix catalog.Index) bool { return ix.Unique && ix.Predicate == "" && ix.State.Readable() }):
+	case !slices.ContainsFunc(t.Indexes, identifiesRows):
 		return nil, pgerror.New(pgerrcode.ObjectNotInPrerequisiteState, "cannot refresh materialized view \"%s.%s\" concurrently", catalog.QuoteIdent(rel.Schema), catalog.QuoteIdent(t.Name)).
 			WithHint("Create a unique index with no WHERE clause on one or more columns of the materialized view.")
 	}
 	cat.Txn().Step() // the rows of the refresh that had the lock before
 	return t, x.deleteRows(ctx, t)
+}
+
+// identifiesRows reports whether PostgreSQL could match old and new rows by an index.
+func identifiesRows(ix catalog.Index) bool {
+	return ix.Unique && ix.State.Readable() && ix.Predicate == "" && !ix.HasColumn(0) // 0 is an expression
 }
 
 func isMaterialized(rel *catalog.Relation) bool {

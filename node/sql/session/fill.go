@@ -38,7 +38,11 @@ func (s *Session) fillCommand(st *parser.Statement) *command {
 	default:
 		return nil
 	}
-	return &command{catalog: true, fills: true, run: func(ctx context.Context, _ frontend.RowWriter) (string, error) {
+	c := &command{catalog: true, fills: true}
+	if create.GetObjtype() != ast.ObjectType_OBJECT_MATVIEW && create.GetQuery().GetSelectStmt() != nil {
+		c.query = st.WithNode(create.Query)
+	}
+	c.run = func(ctx context.Context, _ frontend.RowWriter) (string, error) {
 		if s.tx.readOnly {
 			return "", readOnlyViolation(name)
 		}
@@ -47,19 +51,22 @@ func (s *Session) fillCommand(st *parser.Statement) *command {
 		}
 		defer s.opens(st)()
 		s.tx.nestedCommand = s.tx.nestedCommand || s.nest.depth > 0
-		fill := s.createTableAs
+		var rows int64
+		var err error
 		switch {
 		case refresh != nil:
 			return name, s.refresh(ctx, st, refresh)
 		case create.Objtype == ast.ObjectType_OBJECT_MATVIEW:
-			fill = s.createMaterialized
+			rows, err = s.createMaterialized(ctx, st, create)
+		default:
+			rows, err = s.createTableAs(ctx, st, create, c)
 		}
-		rows, err := fill(ctx, st, create)
 		if rows == notFilled {
 			return name, err
 		}
 		return fmt.Sprintf("SELECT %d", rows), err
-	}}
+	}
+	return c
 }
 
 // notFilled is the number of rows if the query did not run.
@@ -80,8 +87,8 @@ func (s *Session) changeCatalog(ctx context.Context, st *parser.Statement, f fun
 	return f(s.catalogView().WithSteps(ctx), s.executor(ctx, st))
 }
 
-func (s *Session) createTableAs(ctx context.Context, st *parser.Statement, n *ast.CreateTableAsStmt) (int64, error) {
-	p, args, err := s.sourceOf(ctx, st, n.Query)
+func (s *Session) createTableAs(ctx context.Context, st *parser.Statement, n *ast.CreateTableAsStmt, c *command) (int64, error) {
+	p, args, err := s.sourceOf(ctx, n.Query, c)
 	if err != nil {
 		return 0, err
 	}
@@ -95,11 +102,11 @@ func (s *Session) createTableAs(ctx context.Context, st *parser.Statement, n *as
 }
 
 // sourceOf plans the query of CREATE TABLE AS. The plan is final: the new table may hide one that the query reads.
-func (s *Session) sourceOf(ctx context.Context, st *parser.Statement, query *ast.Node) (*prepared, []types.Datum, error) {
+func (s *Session) sourceOf(ctx context.Context, query *ast.Node, c *command) (*prepared, []types.Datum, error) {
 	execute := query.GetExecuteStmt()
 	if execute == nil {
-		p := &prepared{s: s, st: st.WithNode(query), final: true}
-		return p, nil, p.replan(ctx)
+		p := &prepared{s: s, st: c.query, paramTypes: c.params, final: true}
+		return p, c.args, p.replan(ctx)
 	}
 	named, args, err := s.executeStmt(ctx, execute)
 	if err != nil {

@@ -261,9 +261,11 @@ func (pt *portal) Run(ctx context.Context, out frontend.RowWriter, maxRows int64
 			}
 			commitAfter = true // the first of a pipeline is committed at once
 		}
-		if cmd != nil && !cmd.catalog {
+		if cmd != nil {
 			cmd.args = pt.args
 			defer func() { cmd.args = nil }()
+		}
+		if cmd != nil && !cmd.catalog {
 			if err = pt.told(); err == nil {
 				tag, err = cmd.run(ctx, out)
 			}

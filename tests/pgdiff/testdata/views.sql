@@ -180,3 +180,10 @@ set search_path = pgdiff;
 drop function couples;
 drop type feeling cascade;
 select * from typed;
+-- Stored text keeps the parentheses that matter.
+create table flags (a bool, b bool, check ((not a) is not null), check ((a or b) in (true)));
+insert into flags values (true, false);
+insert into flags values (null, true);
+create view grouping_kept as select (not a) is null as x, (a or b) = any (array[false]) as y,
+  (timestamp '2020-01-01' at time zone ('U' || 'TC'))::text as z, 'parentheses' as w from flags;
+select * from grouping_kept;
