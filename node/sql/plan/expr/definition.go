@@ -1,6 +1,7 @@
 package expr
 
 import (
+	"strconv"
 	"strings"
 
 	"github.com/atolldb/atoll/node/sql/types"
@@ -204,6 +205,8 @@ func (d *definition) call(v *Call, casts bool) string {
 		return d.cast(withoutCast(v), v.Typ, v.TMod)
 	case v.Syntax:
 		return d.syntax(v)
+	case v.Routine != nil: // it may be outside the search path
+		return types.PinPrefix + strconv.Itoa(int(v.OID)) + "." + d.quote(v.Name) + "(" + d.list(v.Args, ", ", true) + ")"
 	}
 	return d.quote(v.Name) + "(" + d.list(v.Args, ", ", true) + ")"
 }
