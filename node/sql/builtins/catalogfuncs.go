@@ -190,7 +190,7 @@ func roleOID(ctx *EvalContext, d *types.Datum) (types.OID, error) {
 }
 
 func privilegeFuncs(r *registry) {
-	check := func(class types.OID, withColumn bool, column int) Eval {
+	check := func(class types.OID, withColumn bool, column int, known string) Eval {
 		return withCatalog(func(ctx *EvalContext, c Catalog, a []types.Datum) (types.Datum, error) {
 			n := 2
 			if withColumn {
@@ -216,33 +216,49 @@ func privilegeFuncs(r *registry) {
 					}
 				}
 			}
-			has, exists, err := c.HasPrivilege(rid, class, object, col, a[len(a)-1].Str())
+			privileges := a[len(a)-1].Str()
+			if err := checkPrivilegeNames(privileges, known); err != nil || withColumn && col == 0 {
+				return types.Null, err
+			}
+			has, exists, err := c.HasPrivilege(rid, class, object, col, privileges)
 			if err != nil || !exists {
 				return types.Null, err
 			}
 			return types.NewBool(has), nil
 		})
 	}
-	variants := func(prefix string, class types.OID, column int) {
-		f := check(class, false, column)
+	variants := func(prefix string, class types.OID, column int, known string) {
+		f := check(class, false, column, known)
 		for _, v := range []string{"_name_name", "_name_id", "_id_name", "_id_id", "_name", "_id"} {
 			r.fn(f, prefix+v)
 		}
 	}
-	variants("has_table_privilege", types.OIDRegClass, 0)
-	variants("has_sequence_privilege", types.OIDRegClass, 0)
-	variants("has_any_column_privilege", types.OIDRegClass, -1)
-	variants("has_schema_privilege", types.OIDRegNamespace, 0)
-	variants("has_database_privilege", types.OIDOID, 0)
-	variants("has_function_privilege", types.OIDRegProcedure, 0)
-	variants("has_type_privilege", types.OIDRegType, 0)
-	variants("pg_has_role", types.OIDRegRole, 0)
-	f := check(types.OIDRegClass, true, 0)
+	const ofColumns = "SELECT INSERT UPDATE REFERENCES"
+	variants("has_table_privilege", types.OIDRegClass, 0, ofColumns+" DELETE TRUNCATE TRIGGER RULE")
+	variants("has_sequence_privilege", types.OIDRegClass, AsSequence, "USAGE SELECT UPDATE")
+	variants("has_any_column_privilege", types.OIDRegClass, -1, ofColumns)
+	variants("has_schema_privilege", types.OIDRegNamespace, 0, "CREATE USAGE")
+	variants("has_database_privilege", types.OIDOID, 0, "CREATE TEMPORARY TEMP CONNECT")
+	variants("has_function_privilege", types.OIDRegProcedure, 0, "EXECUTE")
+	variants("has_type_privilege", types.OIDRegType, 0, "USAGE")
+	variants("pg_has_role", types.OIDRegRole, 0, "USAGE MEMBER")
+	f := check(types.OIDRegClass, true, 0, ofColumns)
 	for _, t := range []string{"name_name", "name_id", "id_name", "id_id", "name", "id"} {
 		for _, col := range []string{"name", "attnum"} {
 			r.fn(f, "has_column_privilege_"+t+"_"+col)
 		}
 	}
+}
+
+// checkPrivilegeNames fails unless each privilege of a list begins with one of the known words.
+func checkPrivilegeNames(list, known string) error {
+	for p := range strings.SplitSeq(list, ",") {
+		p = strings.TrimSpace(p)
+		if word, _, _ := strings.Cut(strings.ToUpper(p), " "); !strings.Contains(" "+known+" ", " "+word+" ") {
+			return pgerror.New(pgerrcode.InvalidParameterValue, "unrecognized privilege type: \"%s\"", p)
+		}
+	}
+	return nil
 }
 
 func sizeFuncs(r *registry) {
@@ -345,7 +361,7 @@ func notThere(err error) bool {
 	}
 	switch pe.Code {
 	case pgerrcode.UndefinedTable, pgerrcode.UndefinedObject, pgerrcode.UndefinedFunction, pgerrcode.InvalidSchemaName,
-		pgerrcode.InvalidName, pgerrcode.AmbiguousFunction:
+		pgerrcode.AmbiguousFunction:
 		return true
 	}
 	return false

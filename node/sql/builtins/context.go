@@ -76,8 +76,9 @@ type Session interface {
 	Setting(name string) (value string, ok bool)
 	// SetSetting is SET (or SET LOCAL) and returns the new value. A NULL value resets the setting.
 	SetSetting(name string, value types.Datum, local bool) (string, error)
-	// TxnID is a 64-bit number of the current transaction, for txid_current.
-	TxnID() int64
+	// TxnID is a 64-bit number of the current transaction, for txid_current. As in PostgreSQL, a transaction
+	// has none until it writes, locks a row or asks with assign.
+	TxnID(assign bool) (id int64, ok bool)
 	// ExportSnapshot is pg_export_snapshot.
 	ExportSnapshot() (string, error)
 }
@@ -103,6 +104,9 @@ const (
 	FunctionBody      // pg_get_function_sqlbody
 )
 
+// AsSequence is a column for Catalog.HasPrivilege.
+const AsSequence = -1 << 20
+
 // Catalog is what functions ask of the system catalog, as the current transaction sees it.
 type Catalog interface {
 	// Visible is pg_table_is_visible and its like: reg is OIDRegClass, OIDRegType, OIDRegProc,
@@ -114,7 +118,8 @@ type Catalog interface {
 	Comment(class, object types.OID, column int) (text string, ok bool)
 	// HasPrivilege answers has_table_privilege and its like. class is the reg type of the
 	// object (OIDRegClass, OIDRegNamespace, OIDRegRole; types.OIDOID for databases), column 0 for
-	// the object as a whole, -1 for any column. privilege may list several: any of them suffices.
+	// the object as a whole, -1 for any column, AsSequence if it must be a sequence.
+	// privilege may list several: any of them suffices.
 	HasPrivilege(role, class, object types.OID, column int, privilege string) (has, exists bool, err error)
 	// Column finds a column's number by name; 42703 if there is none.
 	Column(table types.OID, name string) (int, error)

@@ -306,6 +306,7 @@ func jsonbEdit(r *registry) {
 	}
 	r.fn(pathEdit(editDelete), "jsonb_delete_path")
 	r.fn(pathEdit(editSet), "jsonb_set")
+	r.fn(jsonSetLax(pathEdit(editSet), pathEdit(editDelete)), "jsonb_set_lax")
 	r.fn(pathEdit(editInsert), "jsonb_insert")
 	r.fn(with(func(ctx *EvalContext, v *types.JSON, _ []types.Datum) (types.Datum, error) {
 		t := text{ctx: ctx}

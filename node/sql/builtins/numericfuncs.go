@@ -96,6 +96,8 @@ func numericFuncs(r *registry) {
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
 		return numResult(pgnumeric.Add(a[0].Numeric(), apd.New(1, 0)))
 	}, "numeric_inc")
+	r.fn(numericBucket, "width_bucket_numeric")
+	r.fn(arrayBucket, "width_bucket_array")
 	r.fn(slow(factorial), "numeric_fac")
 }
 

@@ -103,10 +103,14 @@ func sessionFuncs(r *registry) {
 		v, err := s.SetSetting(a[0].Str(), a[1], !a[2].IsNull() && a[2].Bool())
 		return types.NewString(v), err
 	}), "set_config_by_name")
-	r.fn(withSession(func(_ *EvalContext, s Session, _ []types.Datum) (types.Datum, error) {
-		return types.NewInt(s.TxnID()), nil
-	}),
-		"pg_current_xact_id", "pg_current_xact_id_if_assigned")
+	for key, assign := range map[string]bool{"pg_current_xact_id": true, "pg_current_xact_id_if_assigned": false} {
+		r.fn(withSession(func(_ *EvalContext, s Session, _ []types.Datum) (types.Datum, error) {
+			if id, ok := s.TxnID(assign); ok {
+				return types.NewInt(id), nil
+			}
+			return types.Null, nil
+		}), key)
+	}
 	sequenceFuncs(r)
 	advisoryFuncs(r)
 	hashFuncs(r)
@@ -216,13 +220,14 @@ func miscFuncs(r *registry) {
 	}, "pg_column_size")
 	// Tablespaces are names only: none is a folder of its own.
 	r.fn(func(*EvalContext, []types.Datum) (types.Datum, error) { return types.NewString(""), nil }, "pg_tablespace_location")
-	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		return str(prettySize(float64(a[0].Int())))
-	}, "pg_size_pretty")
-	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-		f, err := types.NumericToFloat(a[0].Numeric(), 64)
-		return types.NewString(prettySize(f)), err
-	}, "pg_size_pretty_numeric")
+	r.fn(prettySize, "pg_size_pretty", "pg_size_pretty_numeric")
+	r.fn(sizeBytes, "pg_size_bytes")
+	r.bind(func(args []types.OID, _ types.OID) Eval {
+		return func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+			b, err := types.AppendBinary(nil, args[0], a[0], ctx.env())
+			return types.NewBytes(b), err
+		}
+	}, "boolsend", "int2send", "int4send", "int8send", "float4send", "float8send", "numeric_send", "textsend", "uuid_send")
 }
 
 func sleep(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
@@ -240,37 +245,3 @@ func sleep(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
 		return types.Null, context.Cause(ctx.context()) // which says why: a request, a time limit
 	}
 }
-
-// prettySize is pg_size_pretty: bytes up to 10 kB and so on, rounded half away from zero.
-func prettySize(v float64) string {
-	units := []string{"bytes", "kB", "MB", "GB", "TB", "PB"}
-	n, i := v, 0
-	limit := 10 * 1024.0
-	for i < len(units)-1 && abs(n) >= limit {
-		if i == 0 {
-			limit = 20*1024 - 1 // the value is kept doubled, to round once
-			n = trunc(n / 512)
-		} else {
-			n = trunc(n / 1024)
-		}
-		i++
-	}
-	if i > 0 {
-		if n >= 0 {
-			n = trunc((n + 1) / 2)
-		} else {
-			n = trunc((n - 1) / 2)
-		}
-	}
-	d := types.NumericFromFloat(trunc(n), 64)
-	return types.Text(types.OIDNumeric, types.NewNumeric(d), nil) + " " + units[i]
-}
-
-func abs(v float64) float64 {
-	if v < 0 {
-		return -v
-	}
-	return v
-}
-
-func trunc(v float64) float64 { return float64(int64(v)) }

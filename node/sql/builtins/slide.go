@@ -160,7 +160,7 @@ func (a *slidingVariance) Remove(_ *EvalContext, args []types.Datum) bool {
 	}
 	v := numericOf(args[0])
 	a.n--
-	a.sum, a.sq = pgnumeric.Add(a.sum, pgnumeric.Neg(v)), pgnumeric.Add(a.sq, pgnumeric.Neg(pgnumeric.Mul(v, v)))
+	a.sum, a.sq = pgnumeric.Add(a.sum, pgnumeric.Neg(v)), pgnumeric.Add(a.sq, pgnumeric.Neg(pgnumeric.MulExact(v, v)))
 	return true
 }
 

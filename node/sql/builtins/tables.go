@@ -338,6 +338,7 @@ func newRegistry() *registry {
 	r := &registry{m: map[string]*impl{}, used: map[string]bool{}}
 	for _, add := range []func(*registry){
 		enumFuncs, populateFuncs,
+		inRangeFuncs, lexicalFuncs, regexFindFuncs, regressionAggregates,
 		compareFuncs, intFuncs, floatFuncs, numericFuncs, stringFuncs, patternFuncs, byteaFuncs, castFuncs,
 		datetimeFuncs, arrayFuncs, jsonFuncs, inetFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
 		textSearchFuncs, jsonPathFuncs,

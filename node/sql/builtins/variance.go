@@ -36,10 +36,10 @@ type varNumericAcc struct {
 func (a *varNumericAcc) Add(_ *EvalContext, args []types.Datum) error {
 	v := numericOf(args[0])
 	if a.n++; a.n == 1 {
-		a.sum, a.sq = v, pgnumeric.Mul(v, v)
+		a.sum, a.sq = v, pgnumeric.MulExact(v, v)
 		return nil
 	}
-	a.sum, a.sq = pgnumeric.Add(a.sum, v), pgnumeric.Add(a.sq, pgnumeric.Mul(v, v))
+	a.sum, a.sq = pgnumeric.Add(a.sum, v), pgnumeric.Add(a.sq, pgnumeric.MulExact(v, v))
 	return nil
 }
 
@@ -59,13 +59,13 @@ func (a *varNumericAcc) Result(*EvalContext) (types.Datum, error) {
 		return types.NewNumeric(pgnumeric.NaN()), nil
 	}
 	n := apd.New(a.n, 0)
-	num := pgnumeric.Add(pgnumeric.Mul(n, a.sq), pgnumeric.Neg(pgnumeric.Mul(a.sum, a.sum)))
+	num := pgnumeric.Add(pgnumeric.MulExact(n, a.sq), pgnumeric.Neg(pgnumeric.MulExact(a.sum, a.sum)))
 	if num.Negative || num.Coeff.Sign() == 0 {
 		return types.NewNumeric(new(apd.Decimal)), nil
 	}
-	den := pgnumeric.Mul(n, n)
+	den := pgnumeric.MulExact(n, n)
 	if a.kind.sample {
-		den = pgnumeric.Mul(n, apd.New(a.n-1, 0))
+		den = pgnumeric.MulExact(n, apd.New(a.n-1, 0))
 	}
 	div := pgnumeric.Div
 	if a.kind.root {

@@ -131,6 +131,9 @@ func (c *Collection) Create(ctx context.Context, d Descriptor) (bool, error) {
 	if ok, err := c.AddName(ctx, nameOf(d), Entry{Kind: d.Kind(), ID: h.ID}); err != nil || !ok {
 		return ok, err
 	}
+	if err := c.grantDefaults(ctx, d); err != nil {
+		return false, err
+	}
 	if err := c.depend(ctx, d, nil); err != nil {
 		return false, err
 	}

@@ -285,6 +285,7 @@ func (r *Role) fields(c *wire.Codec) {
 	wire.List(c, 12, &r.MemberOf, wire.NoLimit, (*Membership).fields)
 	wire.Repeated(c, 13, &r.Settings, wire.NoLimit, wire.String)
 	wire.List(c, 57, &r.InDatabases, wire.NoLimit, (*DatabaseSettings).fields)
+	wire.List(c, 61, &r.DefaultACLs, wire.NoLimit, (*DefaultACL).fields)
 }
 
 func (m *Membership) fields(c *wire.Codec) {

@@ -41,6 +41,10 @@ func (d *Role) Copy() Descriptor {
 	c := *d
 	c.Header = d.Header.copy()
 	c.MemberOf = slices.Clone(d.MemberOf)
+	c.DefaultACLs = slices.Clone(d.DefaultACLs)
+	for i := range c.DefaultACLs {
+		c.DefaultACLs[i].ACL = slices.Clone(c.DefaultACLs[i].ACL)
+	}
 	c.InDatabases = slices.Clone(d.InDatabases)
 	for i := range c.InDatabases {
 		c.InDatabases[i].Settings = slices.Clone(c.InDatabases[i].Settings)

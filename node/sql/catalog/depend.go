@@ -52,6 +52,13 @@ func needs(d Descriptor) map[Object]bool {
 		for _, m := range d.MemberOf {
 			role(m.Role)
 		}
+		for _, e := range d.DefaultACLs {
+			for _, a := range e.ACL {
+				if a.Grantee != h.ID {
+					role(a.Grantee)
+				}
+			}
+		}
 	}
 	for _, e := range Dependencies(d) {
 		switch {

@@ -422,6 +422,7 @@ type Role struct {
 	Settings   []string // ALTER ROLE SET: name=value
 	// InDatabases is what ALTER ROLE IN DATABASE has set. It may name databases that were dropped.
 	InDatabases []DatabaseSettings
+	DefaultACLs []DefaultACL
 }
 
 // Membership is a granted role.

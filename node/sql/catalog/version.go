@@ -24,6 +24,9 @@ func NeedsVersion(d Descriptor) string {
 	case *Database, *Sequence:
 		return ""
 	case *Role:
+		if len(d.DefaultACLs) > 0 {
+			return "ALTER DEFAULT PRIVILEGES"
+		}
 		if len(d.InDatabases) > 0 {
 			return "ALTER ROLE ... IN DATABASE"
 		}

@@ -78,6 +78,9 @@ func (x *Executor) columnDef(ctx context.Context, table string, def *ast.ColumnD
 			if n.identity != nil {
 				return nil, x.at(pgerror.New(pgerrcode.SyntaxError, "multiple identity specifications for column %q of table %q", n.col.Name, table), k.Location)
 			}
+			if nullable {
+				return nil, x.conflictingNull(table, n.col.Name, k.Location)
+			}
 			n.identity = k
 			n.col.NotNull = true
 		case ast.ConstrType_CONSTR_PRIMARY, ast.ConstrType_CONSTR_UNIQUE:

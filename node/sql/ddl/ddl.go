@@ -29,6 +29,8 @@ type Executor struct {
 	RowExprs RowExprs
 	// Routines checks the definitions of functions and triggers.
 	Routines Routines
+	// InSchema calls run as the owner, with the schema first in the search path.
+	InSchema func(ctx context.Context, schema string, owner catalog.ID, run func() error) error
 	// ChangeSettings is the function of that name, plus the session's checks of names and values.
 	ChangeSettings func([]string, *ast.VariableSetStmt) ([]string, error)
 }
@@ -159,7 +161,9 @@ func statement(n *ast.Node) (runner, string, bool) {
 	case *ast.Node_ReindexStmt:
 		return func(x *Executor, ctx context.Context) error { return x.reindex(ctx, s.ReindexStmt.Relation) }, "REINDEX", true
 	case *ast.Node_AlterDefaultPrivilegesStmt:
-		return unsupported("ALTER DEFAULT PRIVILEGES is not supported yet"), "", true
+		return func(x *Executor, ctx context.Context) error {
+			return x.alterDefaultPrivileges(ctx, s.AlterDefaultPrivilegesStmt)
+		}, "ALTER DEFAULT PRIVILEGES", true
 	case *ast.Node_ViewStmt:
 		return func(x *Executor, ctx context.Context) error { return x.createView(ctx, s.ViewStmt) }, "CREATE VIEW", true
 	case *ast.Node_CreateFunctionStmt:

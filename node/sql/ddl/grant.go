@@ -26,18 +26,9 @@ func (x *Executor) grant(ctx context.Context, s *ast.GrantStmt) error {
 	if err != nil {
 		return err
 	}
-	var grantees []catalog.ID
-	for _, n := range s.Grantees {
-		spec := n.GetRoleSpec()
-		if spec.Roletype == ast.RoleSpecType_ROLESPEC_PUBLIC {
-			grantees = append(grantees, 0)
-			continue
-		}
-		r, err := x.role(ctx, spec)
-		if err != nil {
-			return err
-		}
-		grantees = append(grantees, r.ID)
+	grantees, err := x.grantees(ctx, s)
+	if err != nil {
+		return err
 	}
 	for _, d := range targets {
 		all := catalog.AllPrivileges(d.Kind())
@@ -64,6 +55,21 @@ func (x *Executor) grant(ctx context.Context, s *ast.GrantStmt) error {
 		}
 	}
 	return nil
+}
+
+// grantees resolves the roles that get or lose privileges. 0 is PUBLIC.
+func (x *Executor) grantees(ctx context.Context, s *ast.GrantStmt) ([]catalog.ID, error) {
+	ids := make([]catalog.ID, len(s.Grantees))
+	for i, n := range s.Grantees {
+		if spec := n.GetRoleSpec(); spec.Roletype != ast.RoleSpecType_ROLESPEC_PUBLIC {
+			r, err := x.role(ctx, spec)
+			if err != nil {
+				return nil, err
+			}
+			ids[i] = r.ID
+		}
+	}
+	return ids, nil
 }
 
 // changeACL grants or revokes those of the privileges for which the current role has the grant option.
@@ -130,9 +136,6 @@ func (x *Executor) warnUnchanged(s *ast.GrantStmt, which, object string) {
 func (x *Executor) grantTargets(ctx context.Context, s *ast.GrantStmt) ([]catalog.Descriptor, error) {
 	cat := x.Session.Catalog()
 	var out []catalog.Descriptor
-	if s.Targtype == ast.GrantTargetType_ACL_TARGET_DEFAULTS {
-		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "ALTER DEFAULT PRIVILEGES is not supported yet")
-	}
 	if isRoutine(s.Objtype) {
 		return x.grantedRoutines(ctx, s)
 	}

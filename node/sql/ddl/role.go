@@ -394,7 +394,7 @@ func (x *Executor) roleUnused(ctx context.Context, r *catalog.Role) error {
 	if err != nil {
 		return err
 	}
-	var uses []string
+	uses := defaultsNaming(r, all)
 	for _, d := range all {
 		h := d.Head()
 		if h.Owner == r.ID {

@@ -58,10 +58,6 @@ func (x *Executor) createSchema(ctx context.Context, s *ast.CreateSchemaStmt) er
 	if err := checkSchemaName(name); err != nil {
 		return err
 	}
-	if len(s.SchemaElts) > 0 {
-		return pgerror.New(pgerrcode.FeatureNotSupported, "CREATE SCHEMA with elements is not supported yet").
-			WithHint("Create the schema first, then its tables.")
-	}
 	id, err := cat.NewIDs(ctx, 1)
 	if err != nil {
 		return err
@@ -80,6 +76,9 @@ func (x *Executor) createSchema(ctx context.Context, s *ast.CreateSchemaStmt) er
 			return nil
 		}
 		return duplicate(pgerrcode.DuplicateSchema, "schema", name)
+	}
+	if len(s.SchemaElts) > 0 {
+		return x.createElements(ctx, name, owner, s.SchemaElts)
 	}
 	return nil
 }

@@ -243,6 +243,9 @@ func (x *Executor) sequenceOptions(ctx context.Context, s *catalog.Sequence, opt
 			if create {
 				break // see attachTo
 			}
+			if s.Identity {
+				return pgerror.New(pgerrcode.FeatureNotSupported, "cannot change ownership of identity sequence")
+			}
 			if err := x.ownedBy(ctx, s, list(d.Arg.GetList().GetItems())); err != nil {
 				return err // PostgreSQL gives no position
 			}
@@ -258,13 +261,14 @@ func (x *Executor) sequenceOptions(ctx context.Context, s *catalog.Sequence, opt
 		}
 	}
 	typeChanged := s.Type != oldType
-	if !minSet && (create || seen["minvalue"] || typeChanged && s.Min == typeMin(oldType)) {
-		if s.Min = 1; s.Increment < 0 {
+	// A bound that was the old type's becomes the new type's, in whichever direction the sequence counts.
+	if widen := !create && typeChanged && s.Min == typeMin(oldType); !minSet && (create || seen["minvalue"] || widen) {
+		if s.Min = 1; s.Increment < 0 || widen {
 			s.Min = typeMin(s.Type)
 		}
 	}
-	if !maxSet && (create || seen["maxvalue"] || typeChanged && s.Max == typeMax(oldType)) {
-		if s.Max = typeMax(s.Type); s.Increment < 0 {
+	if widen := !create && typeChanged && s.Max == typeMax(oldType); !maxSet && (create || seen["maxvalue"] || widen) {
+		if s.Max = typeMax(s.Type); s.Increment < 0 && !widen {
 			s.Max = -1
 		}
 	}

@@ -295,17 +295,10 @@ func callSet(rt *runtime, f *physical.SetFunc, row []types.Datum, out *spool) er
 		rt.x.Eval.Release(mark)
 		return err
 	}
-	args := make([]types.Datum, len(f.Args))
 	defer rt.x.Eval.Release(rt.x.Eval.Held())
-	for i, a := range f.Args {
-		v, err := a.Eval(&rt.x, row)
-		if err != nil {
-			return err
-		}
-		if v.IsNull() && f.Strict {
-			return nil
-		}
-		args[i] = v
+	args, empty, err := setArguments(rt, f, row)
+	if err != nil || empty {
+		return err
 	}
 	n := 0
 	return f.Fn(rt.x.Eval, args, func(r []types.Datum) (bool, error) {
@@ -326,12 +319,14 @@ type projectSetOp struct {
 	row int
 	set *spool
 	pos int
+	// series has the rows that follow those of set; nil if there are none.
+	series series
 	// loads is how many pages of set were read before this batch.
 	loads int
 	out   Batch
 }
 
-func (o *projectSetOp) close(rt *runtime) { o.set.free(rt); o.in.close(rt) }
+func (o *projectSetOp) close(rt *runtime) { o.series.stop(); o.set.free(rt); o.in.close(rt) }
 func (o *projectSetOp) next(rt *runtime, want int) (*Batch, error) {
 	want = ahead(&o.n.Base, want)
 	o.out.reset(len(o.n.Cols))
@@ -353,6 +348,12 @@ func (o *projectSetOp) next(rt *runtime, want int) (*Batch, error) {
 		if o.out.Len > 0 && (o.set.large() || o.row+1 >= o.b.Len && holds(o.in)) {
 			return &o.out, nil // its values live only as long as the set and the input's batch
 		}
+		if o.series != nil {
+			if err := o.refill(rt); err != nil {
+				return nil, err
+			}
+			continue
+		}
 		if o.b != nil {
 			o.row++
 		}
@@ -371,12 +372,9 @@ func (o *projectSetOp) next(rt *runtime, want int) (*Batch, error) {
 			}
 			o.b, o.row = b, 0
 		}
-		o.set.free(rt)
-		var err error
-		if o.set, err = callSets(rt, o.n.Funcs, o.b.Row(o.row), false); err != nil {
+		if err := o.start(rt, o.b.Row(o.row)); err != nil {
 			return nil, err
 		}
-		o.pos, o.loads = 0, 0
 	}
 }
 

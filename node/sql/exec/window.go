@@ -22,6 +22,7 @@ type windowOp struct {
 	// parts and peers are the first rows of partitions and of rows that are equal to the window's order.
 	parts, peers marks
 	pos          int
+	added        int // rows that aggregates have taken
 	out          Batch
 }
 
@@ -152,6 +153,9 @@ func (o *windowOp) divide(rt *runtime) (err error) {
 func (o *windowOp) compute(rt *runtime, c *physical.WindowCall, p *partition, out *column) error {
 	switch c.Kind {
 	case logical.WindowAggregate:
+		if c.Frame.Exclude != 0 {
+			return o.aggregateAround(rt, c, p, out)
+		}
 		return o.aggregate(rt, c, p, out)
 	case logical.RowNumber, logical.Rank, logical.DenseRank, logical.PercentRank, logical.CumeDist:
 		return o.rank(rt, c.Kind, p, out)
@@ -292,63 +296,6 @@ func (o *windowOp) eval(rt *runtime, e expr.Expr, i int) (types.Datum, error) {
 	return e.Eval(&rt.x, row)
 }
 
-// frames calls f with the frame [lo, hi) of each row of a partition.
-func (o *windowOp) frames(rt *runtime, c *physical.WindowCall, p *partition, f func(r, lo, hi int) error) error {
-	offset := func(e expr.Expr, what string) (int, error) {
-		if e == nil {
-			return 0, nil
-		}
-		v, err := e.Eval(&rt.x, nil)
-		if err != nil {
-			return 0, err
-		}
-		if v.IsNull() || v.Int() < 0 {
-			return 0, pgerror.New(pgerrcode.InvalidPrecedingOrFollowingSize, "frame %s offset must not be negative", what)
-		}
-		return int(min(v.Int(), 1<<31)), nil
-	}
-	so, err := offset(c.Frame.StartOffset, "starting")
-	if err != nil {
-		return err
-	}
-	eo, err := offset(c.Frame.EndOffset, "ending")
-	if err != nil {
-		return err
-	}
-	var end int
-	for group := p.start; group < p.end; group = end {
-		end = o.peers.next(group, p.end)
-		for r := group; r < end; r++ {
-			first, last := group, end-1
-			if c.Frame.Mode == 'o' {
-				first, last = r, r
-			}
-			lo, hi := p.start, p.end
-			switch c.Frame.Start {
-			case logical.CurrentRow:
-				lo = first
-			case logical.OffsetPreceding:
-				lo = r - so
-			case logical.OffsetFollowing:
-				lo = r + so
-			}
-			switch c.Frame.End {
-			case logical.CurrentRow:
-				hi = last + 1
-			case logical.OffsetPreceding:
-				hi = r - eo + 1
-			case logical.OffsetFollowing:
-				hi = r + eo + 1
-			}
-			lo, hi = max(lo, p.start), min(hi, p.end)
-			if err := f(r, lo, max(lo, hi)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // aggregate computes an aggregate over each row's frame. While frames only grow at their
 // end, as those that begin with the partition do, each row is added once. Where they also begin
 // later and later, rows are taken out again if the aggregate allows it.
@@ -362,9 +309,8 @@ func (o *windowOp) aggregate(rt *runtime, c *physical.WindowCall, p *partition, 
 		}
 	}()
 	ord := newOrderer(c.Agg.Order)
-	steps := 0
-	return o.frames(rt, c, p, func(r, lo, hi int) error {
-		mark := rt.x.Eval.Held()
+	return o.frames(rt, c, p, func(_ int, rows frame) error {
+		lo, hi, mark := rows[0].start, rows[0].end, rt.x.Eval.Held()
 		if lo == clo && hi == chi {
 			return out.put(rt, cached, mark)
 		}
@@ -383,19 +329,8 @@ func (o *windowOp) aggregate(rt *runtime, c *physical.WindowCall, p *partition, 
 				a.slide()
 			}
 		}
-		for i := chi; i < hi; i++ {
-			if steps++; steps%1024 == 0 {
-				if err := rt.yield(); err != nil {
-					return err
-				}
-			}
-			row, err := o.rows.row(rt, i)
-			if err != nil {
-				return err
-			}
-			if err := a.add(rt, row, args); err != nil {
-				return err
-			}
+		if err := o.addRows(rt, a, partition{chi, hi}, args); err != nil {
+			return err
 		}
 		v, err := a.result(rt)
 		if err != nil {
@@ -426,9 +361,9 @@ func (o *windowOp) remove(rt *runtime, a *accumulator, from, to int, args []type
 }
 
 func (o *windowOp) nth(rt *runtime, c *physical.WindowCall, p *partition, out *column) error {
-	return o.frames(rt, c, p, func(r, lo, hi int) error {
+	return o.frames(rt, c, p, func(r int, rows frame) error {
 		mark := rt.x.Eval.Held()
-		v, err := o.nthOf(rt, c, r, lo, hi)
+		v, err := o.nthOf(rt, c, r, rows)
 		if err == nil {
 			v, err = o.own(rt, v)
 		}
@@ -439,11 +374,11 @@ func (o *windowOp) nth(rt *runtime, c *physical.WindowCall, p *partition, out *c
 	})
 }
 
-func (o *windowOp) nthOf(rt *runtime, c *physical.WindowCall, r, lo, hi int) (types.Datum, error) {
-	at := lo
+func (o *windowOp) nthOf(rt *runtime, c *physical.WindowCall, r int, rows frame) (types.Datum, error) {
+	n := 0
 	switch c.Kind {
 	case logical.LastValue:
-		at = hi - 1
+		n = rows.size() - 1
 	case logical.NthValue:
 		v, err := o.eval(rt, c.Args[1], r)
 		if err != nil || v.IsNull() {
@@ -452,9 +387,10 @@ func (o *windowOp) nthOf(rt *runtime, c *physical.WindowCall, r, lo, hi int) (ty
 		if v.Int() <= 0 {
 			return types.Null, pgerror.New(pgerrcode.InvalidArgumentForNthValueFunction, "argument of nth_value must be greater than zero")
 		}
-		at = lo + int(v.Int()) - 1
+		n = int(v.Int()) - 1
 	}
-	if at < lo || at >= hi {
+	at, ok := rows.nth(n)
+	if !ok {
 		return types.Null, nil
 	}
 	return o.eval(rt, c.Args[0], at)

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/jackc/pgerrcode"
@@ -171,6 +172,9 @@ func parsePostgres(sql, text string, base int) ([]*Statement, error) {
 	if err != nil {
 		return nil, syntaxError(err, sql, base)
 	}
+	if err := checkNumbers(sql, text, base); err != nil {
+		return nil, err
+	}
 	out := make([]*Statement, 0, len(tree.Stmts))
 	for _, raw := range tree.Stmts {
 		start, end := int(raw.StmtLocation), int(raw.StmtLocation+raw.StmtLen)
@@ -207,6 +211,13 @@ func syntaxError(err error, sql string, base int) error {
 		// The library counts characters from the start of what it was given.
 		e.Position = pe.Cursorpos + utf8.RuneCountInString(sql[:base])
 	}
+	if pe.Message == "invalid Unicode escape" && e.Position > 0 {
+		// The message is the same for U&'...' and for E'\u...', and the SQLSTATE is not.
+		e.Hint = `Unicode escapes must be \XXXX or \+XXXXXX.`
+		if at := []rune(sql); e.Position < len(at) && unicode.ToLower(at[e.Position]) == 'u' {
+			e.Code, e.Hint = pgerrcode.InvalidEscapeSequence, `Unicode escapes must be \uXXXX or \UXXXXXXXX.`
+		}
+	}
 	return e
 }
 
@@ -216,7 +227,7 @@ func codeOf(message string) string {
 	switch {
 	case strings.Contains(message, "stack depth"), strings.Contains(message, "memory exhausted"):
 		return pgerrcode.StatementTooComplex
-	case strings.HasPrefix(message, "invalid Unicode"), strings.HasPrefix(message, "unsafe use of \\'"):
+	case strings.HasPrefix(message, "unsafe use of \\'"):
 		return pgerrcode.InvalidEscapeSequence
 	case strings.HasSuffix(message, "not implemented"), strings.Contains(message, "not yet implemented"), strings.Contains(message, "is not supported"):
 		return pgerrcode.FeatureNotSupported

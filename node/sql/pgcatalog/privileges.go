@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
@@ -35,6 +36,7 @@ func (f *Functions) HasPrivilege(role, class, object types.OID, column int, priv
 	for _, p := range names {
 		name, option := strings.CutSuffix(p, " WITH GRANT OPTION")
 		switch bit := catalog.ParsePrivilege(name); {
+		case name == "RULE": // PostgreSQL still knows the word, and nobody has the privilege
 		case bit == 0:
 			return false, false, pgerror.New(pgerrcode.InvalidParameterValue, "unrecognized privilege type: %q", p)
 		case option:
@@ -42,6 +44,9 @@ func (f *Functions) HasPrivilege(role, class, object types.OID, column int, priv
 		default:
 			want |= bit
 		}
+	}
+	if exists, err := s.isOfClass(class, catalog.ID(object), column); !exists || want|options == 0 {
+		return false, exists, err
 	}
 	r, _ := s.byID[catalog.ID(role)].(*catalog.Role)
 	superuser := r != nil && r.Superuser
@@ -64,6 +69,53 @@ func (f *Functions) HasPrivilege(role, class, object types.OID, column int, priv
 	}
 	have, err := f.Query.Catalog.GrantOptions(f.Ctx, r.ID, d)
 	return have&options != 0, true, err
+}
+
+// isOfClass is false if an OID names something else than HasPrivilege is asked about, or lacks the column.
+func (s *snapshot) isOfClass(class types.OID, id catalog.ID, column int) (bool, error) {
+	d, virtual := s.byID[id], byID()[id]
+	notSequence := func(name string) error { return pgerror.New(pgerrcode.WrongObjectType, "%q is not a sequence", name) }
+	switch {
+	case virtual != nil && column == builtins.AsSequence:
+		return false, notSequence(virtual.name)
+	case virtual != nil:
+		return class == types.OIDRegClass && column <= len(virtual.pos), nil
+	case d == nil:
+		return true, nil // it may be one of PostgreSQL's own
+	case class == types.OIDRegNamespace:
+		return d.Kind() == catalog.KindSchema, nil
+	case class == types.OIDOID:
+		return d.Kind() == catalog.KindDatabase, nil
+	case class != types.OIDRegClass || d.Kind() == catalog.KindSequence:
+		return true, nil
+	case d.Kind() != catalog.KindTable && d.Kind() != catalog.KindView:
+		return false, nil
+	case column == builtins.AsSequence:
+		return false, notSequence(d.Head().Name)
+	}
+	return column <= 0 || slices.ContainsFunc(catalog.ColumnsOf(d), func(c *catalog.Column) bool { return int(c.ID) == column }), nil
+}
+
+// pgDefaultACL lists what ALTER DEFAULT PRIVILEGES has set in the current database.
+func pgDefaultACL(s *scan) error {
+	snap, err := s.snapshot()
+	if err != nil {
+		return err
+	}
+	letters := map[catalog.Kind]string{catalog.KindTable: "r", catalog.KindSequence: "S", catalog.KindFunction: "f", catalog.KindType: "T", catalog.KindSchema: "n"}
+	for _, r := range snap.roles {
+		for _, d := range r.DefaultACLs {
+			if d.Database != snap.db || snap.byID[d.Place()] == nil {
+				continue
+			}
+			err := s.row("oid", d.ID, "defaclrole", r.ID, "defaclnamespace", d.Schema, "defaclobjtype", letters[d.Kind],
+				"defaclacl", append([]string{}, snap.acl(d.ACL)...))
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // hasRole answers pg_has_role: any of the ways to have a role may hold.

@@ -25,7 +25,7 @@ func init() {
 		"pg_shdescription": pgShdescription, "pg_depend": both(pgDepend, compositeDepends), "pg_extension": pgExtension, "pg_init_privs": pgInitPrivs, "pg_tables": pgTables, "pg_indexes": pgIndexes,
 		"pg_sequences": pgSequences, "pg_views": pgViews, "pg_stat_activity": pgStatActivity, "pg_locks": pgLocks,
 		"pg_rewrite": pgRewrite, "pg_matviews": pgMatviews,
-		"pg_cursors": pgCursors,
+		"pg_cursors": pgCursors, "pg_default_acl": pgDefaultACL,
 
 		"pg_stat_all_tables": statTables(true), "pg_stat_user_tables": statTables(false),
 		"pg_statio_all_tables": statTables(true), "pg_statio_user_tables": statTables(false),

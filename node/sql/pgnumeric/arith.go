@@ -58,6 +58,15 @@ func Neg(x *apd.Decimal) *apd.Decimal {
 
 // Mul is numeric_mul.
 func Mul(x, y *apd.Decimal) *apd.Decimal {
+	d := MulExact(x, y)
+	if d.Form == apd.Finite && Scale(d) > MaxScale {
+		return Round(d, MaxScale)
+	}
+	return d
+}
+
+// MulExact is Mul for intermediate results, whose scale may exceed MaxScale.
+func MulExact(x, y *apd.Decimal) *apd.Decimal {
 	switch {
 	case isNaN(x) || isNaN(y):
 		return NaN()
@@ -71,9 +80,6 @@ func Mul(x, y *apd.Decimal) *apd.Decimal {
 	d := &apd.Decimal{Exponent: -scale}
 	d.Coeff.Mul(&x.Coeff, &y.Coeff)
 	d.Negative = x.Negative != y.Negative && d.Coeff.Sign() != 0
-	if scale > MaxScale {
-		return Round(d, MaxScale)
-	}
 	return d
 }
 

@@ -223,7 +223,7 @@ func Power(base, exp *apd.Decimal) (*apd.Decimal, error) {
 		return d, err
 	}
 	if isInteger(exp) {
-		if n := Trunc(exp, 0); n.Coeff.IsInt64() && n.Coeff.Int64() <= math.MaxInt32 {
+		if n := Trunc(exp, 0); n.Coeff.IsInt64() && (n.Coeff.Int64() <= math.MaxInt32 || n.Negative && -n.Coeff.Int64() == math.MinInt32) {
 			e := n.Coeff.Int64()
 			if n.Negative {
 				e = -e

@@ -125,7 +125,7 @@ func (f *frame) replaceElements(whole value, name string, path []step, v value) 
 	subs, t := path[0].subscripts, whole.t
 	switch {
 	case t.OID == types.OIDJSONB:
-		return v, pgerror.New(pgerrcode.FeatureNotSupported, "subscripting jsonb is not supported")
+		return v, pgerror.New(pgerrcode.FeatureNotSupported, "assigning to a subscript of a jsonb variable is not supported")
 	case t.elem() == 0:
 		return v, pgerror.New(pgerrcode.DatatypeMismatch, "cannot subscript type %s because it does not support subscripting", types.TypeName(t.OID))
 	}
@@ -144,8 +144,8 @@ func (f *frame) replaceElements(whole value, name string, path []step, v value) 
 	part := value{t: &Type{OID: t.elem(), Mod: t.Mod}}
 	if isSlice {
 		part.t = &Type{OID: t.OID, Mod: t.Mod}
-	} else if i := offset(old.Dims, box); i >= 0 {
-		part.d = old.Values[i]
+	} else {
+		part.d = old.First(box)
 	}
 	if v, err = f.replace(part, name, path[1:], v); err != nil {
 		return v, err
@@ -157,15 +157,17 @@ func (f *frame) replaceElements(whole value, name string, path []step, v value) 
 		}
 		values = v.d.Array().Values
 	}
-	a, err := f.overwrite(old, box, values)
+	a, err := old.Overwrite(box, values, func(bytes int64) error {
+		err := f.host.Memory.Grow(bytes)
+		if err == nil {
+			f.host.Memory.Shrink(bytes) // the variable pays from here on
+		}
+		return err
+	})
 	if err != nil {
 		return v, err
 	}
 	return f.inDomain(value{types.NewArray(a), t})
-}
-
-func errSubscript(message string) *pgerror.Error {
-	return pgerror.New(pgerrcode.ArraySubscriptError, "%s", message)
 }
 
 func (f *frame) subscript(q *query) (int64, error) {
@@ -174,119 +176,23 @@ func (f *frame) subscript(q *query) (int64, error) {
 
 // box computes the part of an array that subscripts mean.
 func (f *frame) box(a *types.Array, subs []subscript, isSlice bool) ([]types.ArrayDim, error) {
-	if n := len(a.Dims); n > 0 && (len(subs) > n || len(subs) < n && !isSlice) {
-		return nil, errSubscript("wrong number of array subscripts")
-	}
-	box := make([]types.ArrayDim, max(len(subs), len(a.Dims)))
-	copy(box, a.Dims)
+	bounds := make([]types.Bounds, len(subs))
 	for i, s := range subs {
-		if len(a.Dims) == 0 && s.slice && (s.lower == nil || s.upper == nil) {
-			return nil, errSubscript("array slice subscript must provide both boundaries").
-				WithDetail("When assigning to a slice of an empty array value, slice boundaries must be fully specified.")
+		if !s.slice {
+			bounds[i].Lower = types.NewInt(1)
 		}
-		lower, upper := int64(box[i].Lower), int64(box[i].Lower)+int64(box[i].Len)-1
-		var err error
-		if s.lower != nil {
-			lower, err = f.subscript(s.lower)
-		}
-		if err == nil && s.upper != nil {
-			upper, err = f.subscript(s.upper)
-		}
-		switch {
-		case err != nil:
-			return nil, err
-		case !isSlice:
-			lower = upper
-		case !s.slice:
-			lower = 1
-		}
-		if lower > upper {
-			return nil, errSubscript("upper bound cannot be less than lower bound")
-		}
-		if box[i], err = dimension(lower, upper); err != nil {
-			return nil, err
+		for _, b := range []struct {
+			q  *query
+			to *types.Datum
+		}{{s.lower, &bounds[i].Lower}, {s.upper, &bounds[i].Upper}} {
+			if b.q != nil {
+				n, err := f.subscript(b.q)
+				if err != nil {
+					return nil, err
+				}
+				*b.to = types.NewInt(n)
+			}
 		}
 	}
-	return box, nil
-}
-
-// maxElements is PostgreSQL's bound on the size of an array.
-const maxElements = 134217727
-
-func errArraySize() error {
-	return pgerror.New(pgerrcode.ProgramLimitExceeded, "array size exceeds the maximum allowed (%d)", maxElements)
-}
-
-func dimension(lower, upper int64) (types.ArrayDim, error) {
-	switch {
-	case upper-lower >= maxElements:
-		return types.ArrayDim{}, errArraySize()
-	case upper >= math.MaxInt32:
-		return types.ArrayDim{}, pgerror.New(pgerrcode.ProgramLimitExceeded, "array lower bound is too large: %d", lower)
-	}
-	return types.ArrayDim{Lower: int32(lower), Len: int32(upper - lower + 1)}, nil
-}
-
-// offset returns where the first element of a box is in an array, or -1 if the box is not all in it.
-func offset(dims, box []types.ArrayDim) int {
-	if len(dims) != len(box) {
-		return -1
-	}
-	at := 0
-	for i, d := range dims {
-		if box[i].Lower < d.Lower || box[i].Lower+box[i].Len > d.Lower+d.Len {
-			return -1
-		}
-		at = at*int(d.Len) + int(box[i].Lower-d.Lower)
-	}
-	return at
-}
-
-// elements returns how many a box has, or more than maxElements.
-func elements(box []types.ArrayDim) int64 {
-	n := int64(1)
-	for _, d := range box {
-		n = min(n*int64(d.Len), maxElements+1)
-	}
-	return n
-}
-
-// overwrite returns a copy of an array with other values in a box. An array of one dimension grows to hold it.
-func (f *frame) overwrite(old *types.Array, box []types.ArrayDim, values []types.Datum) (_ *types.Array, err error) {
-	a := &types.Array{Elem: old.Elem, Dims: slices.Clone(old.Dims)}
-	switch len(old.Dims) {
-	case 0:
-		a.Dims = box
-	case 1:
-		d, b := old.Dims[0], box[0]
-		if a.Dims[0], err = dimension(int64(min(d.Lower, b.Lower)), int64(max(d.Lower+d.Len, b.Lower+b.Len))-1); err != nil {
-			return a, err
-		}
-	}
-	size := elements(a.Dims)
-	switch {
-	case size > maxElements:
-		return a, errArraySize()
-	case offset(a.Dims, box) < 0:
-		return a, errSubscript("array subscript out of range")
-	case elements(box) > int64(len(values)):
-		return a, errSubscript("source array too small")
-	}
-	if err := f.host.Memory.Grow(size * datumBytes); err != nil {
-		return a, err
-	}
-	defer f.host.Memory.Shrink(size * datumBytes) // the variable pays from here on
-	a.Values = make([]types.Datum, size)
-	if len(old.Dims) > 0 {
-		copy(a.Values[offset(a.Dims, old.Dims):], old.Values)
-	}
-	at := make([]types.ArrayDim, len(box))
-	for n, v := range values[:elements(box)] {
-		for i := len(box) - 1; i >= 0; i-- {
-			at[i] = types.ArrayDim{Lower: box[i].Lower + int32(n%int(box[i].Len)), Len: 1}
-			n /= int(box[i].Len)
-		}
-		a.Values[offset(a.Dims, at)] = v
-	}
-	return a, nil
+	return a.Box(bounds, isSlice)
 }

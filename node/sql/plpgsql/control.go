@@ -367,3 +367,12 @@ func (f *frame) buffered(b bound, each func([]types.Datum) error) error {
 	}
 	return err
 }
+
+// elements returns how many some dimensions of an array have together.
+func elements(dims []types.ArrayDim) int64 {
+	n := int64(1)
+	for _, d := range dims {
+		n *= int64(d.Len)
+	}
+	return n
+}

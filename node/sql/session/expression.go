@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -264,9 +265,28 @@ func refuse(e *ast.Node, where string, noColumns bool) error {
 		switch {
 		case n.GetSubLink() != nil:
 			fault = pgerror.New(pgerrcode.FeatureNotSupported, "cannot use subquery in %s", strings.TrimSuffix(where, "s"))
+		case n.GetFuncCall() != nil:
+			fault = cmp.Or(fault, refuseCall(n.GetFuncCall(), where))
 		case noColumns && n.GetColumnRef() != nil:
 			fault = pgerror.New(pgerrcode.FeatureNotSupported, "cannot use column reference in DEFAULT expression")
 		}
 	})
 	return fault
+}
+
+// refuseCall refuses the calls that work in a select list, where definitions are checked, and not in a definition.
+func refuseCall(call *ast.FuncCall, where string) error {
+	var procs []*builtins.Proc
+	if len(call.Funcname) == 1 {
+		procs = builtins.ProcsByName(call.Funcname[0].GetString_().GetSval())
+	}
+	switch {
+	case call.Over != nil:
+		return pgerror.New(pgerrcode.WindowingError, "window functions are not allowed in %s", where)
+	case len(procs) > 0 && procs[0].Kind == 'a':
+		return pgerror.New(pgerrcode.GroupingError, "aggregate functions are not allowed in %s", where)
+	case len(procs) > 0 && procs[0].RetSet:
+		return pgerror.New(pgerrcode.FeatureNotSupported, "set-returning functions are not allowed in %s", where)
+	}
+	return nil
 }

@@ -65,8 +65,10 @@ func (f functions) SetSetting(name string, value types.Datum, local bool) (strin
 }
 
 // TxnID implements builtins.Session.
-func (f functions) TxnID() int64 {
-	return catalog.XactID(f.s.kvTxn().ID())
+func (f functions) TxnID(assign bool) (int64, bool) {
+	t := f.s.kvTxn()
+	f.s.tx.hasID = f.s.tx.hasID || assign || t.HasWrites() || t.HoldsLocks()
+	return catalog.XactID(t.ID()), f.s.tx.hasID
 }
 
 // moreFollows reports whether the statement at hand is not all of its block.
@@ -121,6 +123,16 @@ func (s *Session) ddlCommand(st *parser.Statement) *command {
 	return c
 }
 
+// inSchema is ddl.Executor.InSchema.
+func (s *Session) inSchema(ctx context.Context, schema string, owner catalog.ID, run func() error) error {
+	defer s.asRole(owner)()
+	if err := s.loadRole(ctx); err != nil {
+		return err
+	}
+	s.path = append([]string{schema}, s.path...) // the end of asRole resets it
+	return run()
+}
+
 // noticeDetail sends a notice with a detail.
 func (s *Session) noticeDetail(message, detail string) {
 	if least := s.vars.raw("client_min_messages"); least != "warning" && least != "error" {
@@ -134,6 +146,7 @@ func (s *Session) executor(ctx context.Context, st *parser.Statement) *ddl.Execu
 		s.tempChanges++
 	}
 	return &ddl.Executor{Session: definer{s, st}, Exprs: &expressions{s: s, ctx: ctx}, Source: st.Text(), Rows: rowio.RowCodec{}, Env: s.env, Clients: clients{s},
+		InSchema:       s.inSchema,
 		ChangeSettings: s.changeSettings, NoticeDetail: s.noticeDetail, RowExprs: rowExprs{s, st}, Checks: rowChecks{s},
 		DefineView: definer{s, st}.defineView, Routines: routineChecks{s, st}}
 }

@@ -40,6 +40,8 @@ type transaction struct {
 	madeTemp      bool // it commits the session's temporary schema
 	started       time.Time
 	before        *assigned // the settings to go back to on ROLLBACK
+	// hasID: txid_current has shown the transaction's number, or may have.
+	hasID bool
 	// deferred is nil until a statement needs it: see deferredChecks.
 	deferred *constraint.Deferred
 	channels channelSteps

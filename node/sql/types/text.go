@@ -2,6 +2,7 @@ package types
 
 import (
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -179,13 +180,15 @@ func parseOtherText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 		return NewInt(int64(v)), err
 	}
 	switch oid {
-	case OIDOID, OIDXID, OIDCID:
+	case OIDXID, OIDCID:
+		return NewInt(int64(uint32(parseXID(s)))), nil
+	case OIDOID:
 		v, err := parseOID(s, MustLookup(oid).Name)
 		return NewInt(int64(v)), err
 	case OIDXID8:
-		v, err := strconv.ParseUint(trimSpaces(s), 10, 63)
-		if err != nil {
-			return Null, errSyntax("xid8", s)
+		v := parseXID(s)
+		if int64(v) < 0 { // it would sort before the others
+			return Null, errInputRange("xid8", s)
 		}
 		return NewInt(int64(v)), nil
 	}
@@ -242,12 +245,33 @@ func parseStringType(oid OID, typmod int32, s string) (Datum, error) {
 		if s == "" {
 			return NewString(""), nil
 		}
+		if n, err := strconv.ParseUint(s[1:], 8, 9); len(s) == 4 && s[0] == '\\' && err == nil {
+			if byte(n) >= 0x80 {
+				return Null, pgerror.New(pgerrcode.FeatureNotSupported, "values of type \"char\" above \\177 are not supported")
+			}
+			return NewString(strings.TrimLeft(string([]byte{byte(n)}), "\x00")), nil
+		}
 		if s[0] >= 0x80 { // half a character, which no text may hold
 			return Null, pgerror.New(pgerrcode.CharacterNotInRepertoire, "character \"%s\" does not fit type \"char\"", firstRune(s))
 		}
 		return NewString(s[:1]), nil
 	}
 	return NewString(s), nil
+}
+
+var xidNumber = regexp.MustCompile(`^\s*([-+]?)(0[xX][[:xdigit:]]+|0[0-7]*|\d+)`)
+
+// parseXID reads as C's strtoull does, like PostgreSQL 15: it ignores what follows the number, and no number is 0.
+func parseXID(s string) uint64 {
+	m := xidNumber.FindStringSubmatch(s)
+	if m == nil {
+		return 0
+	}
+	v, err := strconv.ParseUint(m[2], 0, 64) // the largest if it is too large
+	if m[1] == "-" && err == nil {
+		return -v
+	}
+	return v
 }
 
 func firstRune(s string) string {

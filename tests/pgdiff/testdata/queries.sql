@@ -103,7 +103,6 @@ DEALLOCATE pr;
 INSERT INTO a (id) VALUES ($2);
 -- differs: an aggregate of an outer query's columns is not supported (0A000)
 SELECT (SELECT max(a.v) FROM b WHERE b.id = 1) FROM a;
--- differs: frames by RANGE offset are not supported (0A000)
 SELECT id, sum(v) OVER (ORDER BY id RANGE BETWEEN 1 PRECEDING AND CURRENT ROW) FROM a ORDER BY id;
 SELECT count() FROM (VALUES (1)) AS v;
 SELECT count() OVER () FROM (VALUES (1)) AS v;

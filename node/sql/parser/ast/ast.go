@@ -20,6 +20,7 @@ type (
 	AlterExtensionStmt              = pg.AlterExtensionStmt
 	AlterDatabaseSetStmt            = pg.AlterDatabaseSetStmt
 	AlterDatabaseStmt               = pg.AlterDatabaseStmt
+	AlterDefaultPrivilegesStmt      = pg.AlterDefaultPrivilegesStmt
 	AlterDomainStmt                 = pg.AlterDomainStmt
 	AlterEnumStmt                   = pg.AlterEnumStmt
 	AlterObjectSchemaStmt           = pg.AlterObjectSchemaStmt

@@ -69,33 +69,12 @@ func (b *Binder) indirection(x *exprCtx, n *ast.A_Indirection) (expr.Expr, error
 	for i := 0; i < len(n.Indirection); i++ {
 		switch v := n.Indirection[i].GetNode().(type) {
 		case *ast.Node_AIndices:
-			sub := &expr.Subscript{Arg: e, TMod: -1}
-			for ; i < len(n.Indirection) && n.Indirection[i].GetAIndices() != nil; i++ {
-				ix := n.Indirection[i].GetAIndices()
-				lo, hi, err := b.bounds(x, ix)
-				if err != nil {
-					return nil, err
-				}
-				sub.Slice = sub.Slice || ix.IsSlice
-				sub.Lower, sub.Upper = append(sub.Lower, lo), append(sub.Upper, hi)
+			count := leadingSubscripts(n.Indirection[i:])
+			sub, err := b.subscripts(x, e.Type(), n.Indirection[i:i+count], location(n.Arg))
+			if err != nil {
+				return nil, err
 			}
-			i--
-			el := elemType(e.Type())
-			if e.Type() == types.OIDName && !sub.Slice {
-				el = types.OIDChar
-			}
-			if el == 0 {
-				if e.Type() == types.OIDJSONB && !sub.Slice {
-					return nil, b.unsupported(location(n.Arg), "subscripting jsonb")
-				}
-				return nil, b.errorf(location(n.Arg), pgerrcode.DatatypeMismatch, "cannot subscript type %s because it does not support subscripting", typeName(e.Type()))
-			}
-			sub.Typ = el
-			if sub.Slice {
-				sub.Typ = e.Type()
-			} else {
-				sub.Lower = nil
-			}
+			sub.Arg, sub.TMod, i = e, e.Mod(), i+count-1
 			e = sub
 		case *ast.Node_String_:
 			if e.Type().IsComposite() {

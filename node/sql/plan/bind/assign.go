@@ -3,7 +3,6 @@ package bind
 import (
 	"cmp"
 	"github.com/jackc/pgerrcode"
-	"slices"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -29,23 +28,20 @@ func (b *Binder) mismatch(a *catalog.Column, t types.OID, loc int32) error {
 		WithHint("You will need to rewrite or cast the expression.")
 }
 
-// setList binds the assignments of UPDATE and ON CONFLICT DO UPDATE.
-func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Column, sc *scope) (out logical.SetList, err error) {
+// setList binds the assignments of UPDATE and ON CONFLICT DO UPDATE. old has the value of each of attrs.
+func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Column, old []logical.Column, sc *scope) (out logical.SetList, err error) {
 	x := &exprCtx{scope: sc, clause: "UPDATE"}
 	seen := map[int]bool{}
-	var row []expr.Expr // what the columns of (a, b, ...) are assigned
+	parts := map[int]int{} // where the columns that are assigned part by part are in out.Cols
+	var row []expr.Expr    // what the columns of (a, b, ...) are assigned
 	for _, n := range list {
 		rt := n.GetResTarget()
-		if done, err := b.setField(x, rt, attrs, seen, &out); err != nil {
-			return out, err
-		} else if done {
-			continue
-		}
 		pos, err := b.targetColumn(t, attrs, rt)
 		if err != nil {
 			return out, err
 		}
-		if slices.ContainsFunc(out.Cols, func(c logical.SetCol) bool { return c.Pos == pos }) {
+		isPart := len(rt.Indirection) > 0
+		if _, begun := parts[pos]; seen[pos] && (!isPart || !begun) {
 			return out, b.errorf(-1, pgerrcode.SyntaxError, "multiple assignments to same column \"%s\"", rt.Name)
 		}
 		seen[pos] = true
@@ -64,11 +60,11 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 			}
 		}
 		switch {
-		case e == nil && val.GetSetToDefault() != nil && a.Generated != "":
+		case e == nil && val.GetSetToDefault() != nil && !isPart && a.Generated != "":
 			// The executor computes it for every row. A domain must not see a NULL before that.
 			out.Cols = append(out.Cols, logical.SetCol{Attr: a, Pos: pos, Expr: &expr.Const{Typ: a.Type.OID, TMod: a.Type.Mod, Location: -1}})
 			continue
-		case e == nil && val.GetSetToDefault() != nil:
+		case e == nil && val.GetSetToDefault() != nil && !isPart:
 			e, err = b.defaultExpr(a)
 		case a.Generated != "":
 			return out, b.errorf(-1, pgerrcode.GeneratedAlways, "column \"%s\" can only be updated to DEFAULT", a.Name).
@@ -76,6 +72,15 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 		case a.Identity == catalog.IdentityAlways:
 			return out, b.errorf(-1, pgerrcode.GeneratedAlways, "column \"%s\" can only be updated to DEFAULT", a.Name).
 				WithDetail("Column \"%s\" is an identity column defined as GENERATED ALWAYS.", a.Name)
+		case isPart:
+			if _, begun := parts[pos]; !begun {
+				parts[pos] = len(out.Cols)
+				out.Cols = append(out.Cols, logical.SetCol{Attr: a, Pos: pos, Expr: old[pos].Ref()})
+			}
+			whole := &out.Cols[parts[pos]].Expr
+			if *whole, err = b.assignToPart(x, *whole, a, rt, val, e); err == nil {
+				continue
+			}
 		case e == nil:
 			e, err = b.exprFor(x, val, a.Type.OID)
 		}
@@ -87,8 +92,12 @@ func (b *Binder) setList(list []*ast.Node, t *catalog.Table, attrs []*catalog.Co
 		}
 		out.Cols = append(out.Cols, logical.SetCol{Attr: a, Pos: pos, Expr: e})
 	}
-	err = b.checkFields(&out, seen)
-	return out, err
+	for _, i := range parts {
+		if out.Cols[i].Expr, err = b.inDomain(out.Cols[i].Expr, out.Cols[i].Attr.Type.Domain, assignment); err != nil {
+			return out, err
+		}
+	}
+	return out, nil
 }
 
 // assignedValue returns the part of (a, b) = (x, y) that belongs to one column.

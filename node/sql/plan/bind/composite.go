@@ -8,7 +8,6 @@ import (
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/builtins"
-	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
@@ -165,86 +164,6 @@ func fieldName(row *expr.Row, i int) string {
 		return row.Names[i]
 	}
 	return "f" + itoa(i+1)
-}
-
-// setField binds SET column.field = value, and reports whether the assignment has that form. Several of them may change
-// one column. whole has the columns that other assignments have set.
-func (b *Binder) setField(x *exprCtx, rt *ast.ResTarget, attrs []*catalog.Column, whole map[int]bool, out *logical.SetList) (bool, error) {
-	path := names(rt.Indirection)
-	pos := slices.IndexFunc(attrs, func(a *catalog.Column) bool { return a.Name == rt.Name && a.State.Readable() })
-	if len(path) == 0 || len(path) != len(rt.Indirection) || pos < 0 || whole[pos] || !attrs[pos].Type.OID.IsComposite() ||
-		attrs[pos].Generated != "" || rt.Val.GetMultiAssignRef() != nil {
-		return false, nil
-	}
-	at := slices.IndexFunc(out.Cols, func(c logical.SetCol) bool { return c.Pos == pos })
-	if at < 0 {
-		i := slices.IndexFunc(x.scope.items[0].cols, func(c nsCol) bool { return c.Attr == attrs[pos].ID && c.Name == rt.Name })
-		if i < 0 {
-			return false, nil
-		}
-		at = len(out.Cols)
-		out.Cols = append(out.Cols, logical.SetCol{Attr: attrs[pos], Pos: pos, Expr: x.scope.items[0].cols[i].Ref()})
-	}
-	var err error
-	out.Cols[at].Expr, err = b.withField(x, rt, out.Cols[at].Expr, rt.Name, path)
-	return true, err
-}
-
-// withField returns a value of a composite type with another value at a path of fields. name is what it is called.
-func (b *Binder) withField(x *exprCtx, rt *ast.ResTarget, old expr.Expr, name string, path []string) (expr.Expr, error) {
-	t := old.Type()
-	if !t.IsComposite() {
-		return nil, b.errorf(rt.Location, pgerrcode.DatatypeMismatch, "cannot assign to field \"%s\" of column \"%s\" because its type %s is not a composite type",
-			path[0], name, typeName(t))
-	}
-	d, err := b.opts.Env.Define(t)
-	if err != nil {
-		return nil, err
-	}
-	i := slices.IndexFunc(d.Fields, func(f types.Field) bool { return f.Name == path[0] })
-	if i < 0 {
-		return nil, b.errorf(rt.Location, pgerrcode.UndefinedColumn, "cannot assign to field \"%s\" of column \"%s\" because there is no such column in data type %s",
-			path[0], name, typeName(t))
-	}
-	row := &expr.Row{}
-	for j, f := range d.Fields {
-		row.Names, row.Args = append(row.Names, f.Name), append(row.Args, &expr.Field{Arg: old, N: j, Typ: f.Type.OID, Name: f.Name})
-	}
-	if earlier, ok := expr.Strip(old).(*expr.Row); ok {
-		copy(row.Args, earlier.Args) // otherwise each assignment would multiply the expression
-	}
-	if len(path) > 1 {
-		row.Args[i], err = b.withField(x, rt, row.Args[i], path[0], path[1:])
-	} else {
-		row.Args[i], err = b.fieldValue(x, rt, d.Fields[i])
-	}
-	return &expr.Relabel{Arg: row, Typ: t, TMod: -1}, err
-}
-
-func (b *Binder) fieldValue(x *exprCtx, rt *ast.ResTarget, f types.Field) (expr.Expr, error) {
-	if rt.Val.GetSetToDefault() != nil {
-		return nil, b.errorf(rt.Location, pgerrcode.FeatureNotSupported, "cannot set a subfield to DEFAULT")
-	}
-	e, err := b.exprFor(x, rt.Val, f.Type.OID)
-	if err != nil {
-		return nil, err
-	}
-	out, ok, err := b.coerce(e, f.Type.OID, f.Type.Mod, assignment, rt.Location)
-	if err == nil && !ok {
-		err = b.errorf(rt.Location, pgerrcode.DatatypeMismatch, "subfield \"%s\" is of type %s but expression is of type %s", f.Name, typeName(f.Type.OID), typeName(e.Type())).
-			WithHint("You will need to rewrite or cast the expression.")
-	}
-	return out, err
-}
-
-// checkFields adds the checks of domains to the columns of which only fields were assigned.
-func (b *Binder) checkFields(l *logical.SetList, whole map[int]bool) (err error) {
-	for i := range l.Cols {
-		if c := &l.Cols[i]; !whole[c.Pos] && err == nil {
-			c.Expr, err = b.assign(c.Expr, c.Attr, -1)
-		}
-	}
-	return err
 }
 
 // spreadFields makes a function in FROM that yields values of a composite type yield their fields.

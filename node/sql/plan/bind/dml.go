@@ -79,9 +79,6 @@ func (b *Binder) targetColumn(t *catalog.Table, attrs []*catalog.Column, rt *ast
 	}
 	for i, a := range attrs {
 		if a.Name == name && !a.Hidden && a.State.Readable() {
-			if len(rt.Indirection) > 0 {
-				return 0, b.unsupported(rt.Location, "assigning to a part of a column")
-			}
 			return i, nil
 		}
 	}
@@ -148,17 +145,17 @@ func (b *Binder) insertColumns(t *catalog.Table, attrs []*catalog.Column, list [
 		}
 		return out, nil
 	}
-	seen := map[int]bool{}
+	inParts := map[int]bool{} // of the columns that are named
 	for _, n := range list {
 		rt := n.GetResTarget()
 		p, err := b.targetColumn(t, attrs, rt)
 		if err != nil {
 			return nil, err
 		}
-		if seen[p] {
+		if parts, seen := inParts[p]; seen && (!parts || len(rt.Indirection) == 0) {
 			return nil, b.errorf(rt.Location, pgerrcode.DuplicateColumn, "column \"%s\" specified more than once", rt.Name)
 		}
-		seen[p] = true
+		inParts[p] = len(rt.Indirection) > 0
 		out = append(out, p)
 	}
 	return out, nil
@@ -237,8 +234,18 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 			if err != nil {
 				return nil, err
 			}
+			parts := insertedParts{}
 			for i, it := range items {
 				a := attrs[cols[i]]
+				if rt := partTarget(s, i); rt != nil {
+					if parts[cols[i]], err = b.assignToPart(x, parts.sofar(cols[i], a), a, rt, it, nil); err == nil {
+						err = identity(a)
+					}
+					if err != nil {
+						return nil, err
+					}
+					continue
+				}
 				if it.GetSetToDefault() != nil {
 					continue
 				}
@@ -256,6 +263,9 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 					row[cols[i]] = e
 				}
 			}
+			if err := b.finishParts(parts, attrs, row); err != nil {
+				return nil, err
+			}
 			v.Rows = append(v.Rows, row)
 		}
 		return v, nil
@@ -267,10 +277,18 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 	if err := count(len(q.cols), func(i int) int32 { return nthTarget(sel, i) }); err != nil {
 		return nil, err
 	}
+	parts := insertedParts{}
 	for i := range q.cols {
 		a := attrs[cols[i]]
 		if err := identity(a); err != nil {
 			return nil, err
+		}
+		if rt := partTarget(s, i); rt != nil {
+			x := &exprCtx{scope: &scope{parent: outer}, clause: "INSERT"}
+			if parts[cols[i]], err = b.selectPart(x, parts.sofar(cols[i], a), a, rt, q, i); err != nil {
+				return nil, err
+			}
+			continue
 		}
 		from := q.cols[i].Typ
 		if ok, err := b.coerceOutput(q, i, a.Type.OID, a.Type.Mod, assignment); err != nil {
@@ -284,13 +302,13 @@ func (b *Binder) insertSource(s *ast.InsertStmt, into *logical.Insert, cols []in
 		return nil, err
 	}
 	for i := range q.cols {
-		if !ignored(attrs[cols[i]]) {
+		if !ignored(attrs[cols[i]]) && partTarget(s, i) == nil {
 			if row[cols[i]], err = b.inDomain(q.cols[i].Ref(), attrs[cols[i]].Type.Domain, assignment); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return &logical.Project{In: q.node, Columns: b.rowColumns(t, attrs), Exprs: row}, nil
+	return &logical.Project{In: q.node, Columns: b.rowColumns(t, attrs), Exprs: row}, b.finishParts(parts, attrs, row)
 }
 
 // defaultExpr binds a column's default; NULL if it has none.
@@ -419,7 +437,7 @@ func (b *Binder) conflict(c *ast.OnConflictClause, rel *Relation, n *logical.Ins
 	}
 	// A plain name in WHERE or SET means the target... only if excluded has no such column,
 	// which it always has: PostgreSQL calls it ambiguous, too.
-	if out.Set, err = b.setList(c.TargetList, t, n.Attrs, sc); err != nil {
+	if out.Set, err = b.setList(c.TargetList, t, n.Attrs, out.Existing, sc); err != nil {
 		return nil, err
 	}
 	if c.WhereClause != nil {
@@ -527,7 +545,7 @@ func (b *Binder) update(s *ast.UpdateStmt, outer *scope) (logical.Node, error) {
 		return nil, err
 	}
 	n := &logical.Update{In: node, Target: scan, Attrs: scan.Attrs}
-	if n.Set, err = b.setList(s.TargetList, rel.Table, scan.Attrs, sc); err != nil {
+	if n.Set, err = b.setList(s.TargetList, rel.Table, scan.Attrs, scan.Columns, sc); err != nil {
 		return nil, err
 	}
 	n.Row = b.rowColumns(rel.Table, scan.Attrs)

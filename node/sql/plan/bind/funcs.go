@@ -162,7 +162,7 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 		inner.inAgg, inner.srfs, inner.wins = true, false, false
 	}
 	if n.Over != nil {
-		inner.wins = false
+		inner.wins, inner.inWindow = false, true
 		if !x.wins {
 			return nil, b.errorf(n.Location, pgerrcode.WindowingError, "window functions are not allowed in %s", x.clause)
 		}
@@ -175,7 +175,7 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 		args, locs = append(args, e), append(locs, location(a))
 	}
 	if n.AggWithinGroup {
-		return nil, b.unsupported(n.Location, "WITHIN GROUP")
+		return b.withinGroup(x, n, name, of, args)
 	}
 	c, cast, args, err := b.chooseFunction(n, of, named, args)
 	if err != nil {
@@ -183,6 +183,9 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 	}
 	if cast != nil {
 		return cast, nil
+	}
+	if orderedSet(c) != nil {
+		return nil, b.errorf(n.Location, pgerrcode.WrongObjectType, "WITHIN GROUP is required for ordered-set aggregate %s", name)
 	}
 	if c.oid == oidPgTypeof && !b.opts.written {
 		if domain := b.declaredDomain(x.scope, args[0]); domain != 0 {
@@ -250,6 +253,10 @@ func (b *Binder) call(name string, c *candidate, args []expr.Expr, result types.
 
 // setReturning registers a set-returning function of a SELECT list.
 func (b *Binder) setReturning(x *exprCtx, n *ast.FuncCall, name string, c *candidate, args []expr.Expr, result types.OID) (expr.Expr, error) {
+	if x.inWindow {
+		return nil, b.errorf(n.Location, pgerrcode.FeatureNotSupported, "window function calls cannot contain set-returning function calls").
+			WithHint("You might be able to move the set-returning function into a LATERAL FROM item.")
+	}
 	if !x.srfs || x.level == nil || x.inAgg {
 		return nil, b.errorf(n.Location, pgerrcode.FeatureNotSupported, "set-returning functions are not allowed in %s", x.clause)
 	}
@@ -282,7 +289,7 @@ func (b *Binder) setFunc(name string, c *candidate, args []expr.Expr, result typ
 	if fn == nil {
 		return nil, b.errorf(loc, pgerrcode.FeatureNotSupported, "function %s is not supported", name)
 	}
-	f := &logical.SetFunc{Name: name, Fn: fn, Args: args, Strict: c.strict}
+	f := &logical.SetFunc{Name: name, Fn: fn, Args: args, Strict: c.strict, Series: name == "generate_series"}
 	if len(c.outTypes) > 0 {
 		p, _ := polymorphic(typesOf(args), c.args, types.OIDVoid)
 		for i, t := range c.outTypes {
@@ -425,7 +432,12 @@ func (b *Binder) aggregate(x *exprCtx, n *ast.FuncCall, name string, c *candidat
 	if err != nil {
 		return nil, err
 	}
-	if err := b.checkAggLevel(x, call, n.Location); err != nil {
+	return b.addAggregate(x, call, n.Location)
+}
+
+// addAggregate returns a reference to a call, or to an equal one that the query level has already.
+func (b *Binder) addAggregate(x *exprCtx, call *logical.AggCall, loc int32) (expr.Expr, error) {
+	if err := b.checkAggLevel(x, call, loc); err != nil {
 		return nil, err
 	}
 	for _, o := range x.level.aggs {
@@ -471,6 +483,9 @@ func (b *Binder) aggCall(x *exprCtx, n *ast.FuncCall, name string, c *candidate,
 		}
 	}
 	for _, o := range n.AggOrder {
+		if err := b.checkUsing(o.GetSortBy()); err != nil {
+			return nil, err
+		}
 		e, err := b.expr(&inner, o.GetSortBy().Node)
 		if err != nil {
 			return nil, err
@@ -539,7 +554,7 @@ func sameAgg(a, c *logical.AggCall) bool {
 }
 
 func sortKey(s *ast.SortBy, e expr.Expr) logical.SortKey {
-	k := logical.SortKey{Expr: e, Desc: s.SortbyDir == ast.SortByDir_SORTBY_DESC}
+	k := logical.SortKey{Expr: e, Desc: s.SortbyDir == ast.SortByDir_SORTBY_DESC || usingOperator(s) == ">"}
 	k.NullsFirst = k.Desc
 	switch s.SortbyNulls {
 	case ast.SortByNulls_SORTBY_NULLS_FIRST:

@@ -1,6 +1,8 @@
 package bind
 
 import (
+	"strings"
+
 	"github.com/jackc/pgerrcode"
 
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -70,8 +72,8 @@ func (b *Binder) outputItem(q *selectBody, n *ast.Node, clause string) (int, err
 func (b *Binder) bindOrder(q *selectBody) error {
 	for _, n := range q.s.SortClause {
 		sb := n.GetSortBy()
-		if len(sb.UseOp) > 0 {
-			return b.unsupported(sb.Location, "ORDER BY USING")
+		if err := b.checkUsing(sb); err != nil {
+			return err
 		}
 		before := len(q.junk)
 		pos, err := b.outputItem(q, sb.Node, "ORDER BY")
@@ -158,6 +160,19 @@ func (b *Binder) bindDistinctOn(q *selectBody) error {
 		if !leading {
 			return b.errorf(at[p], pgerrcode.InvalidColumnReference, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions")
 		}
+	}
+	return nil
+}
+
+// usingOperator returns the operator of ORDER BY ... USING; "" if there is none.
+func usingOperator(s *ast.SortBy) string {
+	return strings.TrimPrefix(strings.Join(names(s.UseOp), "."), "pg_catalog.")
+}
+
+// checkUsing refuses other orders than a type's own.
+func (b *Binder) checkUsing(s *ast.SortBy) error {
+	if op := usingOperator(s); op != "" && op != "<" && op != ">" {
+		return b.unsupported(s.Location, "ORDER BY USING %s", op)
 	}
 	return nil
 }

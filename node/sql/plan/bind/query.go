@@ -234,8 +234,8 @@ func (b *Binder) outputOrder(sort []*ast.Node, cols []logical.Column) ([]logical
 	var keys []logical.SortKey
 	for _, n := range sort {
 		sb := n.GetSortBy()
-		if len(sb.UseOp) > 0 {
-			return nil, b.unsupported(sb.Location, "ORDER BY USING")
+		if err := b.checkUsing(sb); err != nil {
+			return nil, err
 		}
 		pos, err := b.outputPosition(sb.Node, cols, "ORDER BY")
 		if err != nil {

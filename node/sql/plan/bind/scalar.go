@@ -21,6 +21,8 @@ type exprCtx struct {
 	level            *level
 	aggs, srfs, wins bool // allowed here
 	inAgg            bool
+	// inWindow: in an argument of a window function.
+	inWindow bool
 }
 
 // level is what the expressions of one SELECT have in common.

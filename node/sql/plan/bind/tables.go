@@ -66,11 +66,6 @@ func procCandidates(procs []*builtins.Proc, n int, explicitVariadic bool) []cand
 		if p.Kind == 'p' {
 			continue
 		}
-		if p.Kind == 'a' {
-			if a, ok := builtins.AggregateByOID(p.OID); ok && a.Kind != 'n' {
-				continue
-			}
-		}
 		c := candidate{oid: p.OID, args: p.Args, result: p.Result, strict: p.Strict, vol: expr.Volatility(p.PlanVolatility()),
 			proc: p, kind: p.Kind, retset: p.RetSet}
 		for i, m := range p.ArgModes {

@@ -8,7 +8,6 @@ import (
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/plan/logical"
-	"github.com/atolldb/atoll/node/sql/types"
 )
 
 // winCall is a window function while its query level is bound.
@@ -166,6 +165,9 @@ func (b *Binder) windowDef(x *exprCtx, d *ast.WindowDef, w *winCall) error {
 		w.partition = append(w.partition, e)
 	}
 	for _, o := range d.OrderClause {
+		if err := b.checkUsing(o.GetSortBy()); err != nil {
+			return err
+		}
 		e, err := b.expr(&inner, o.GetSortBy().Node)
 		if err != nil {
 			return err
@@ -191,7 +193,9 @@ const (
 	frameEndOffPrec     = 0x01000
 	frameStartOffFoll   = 0x02000
 	frameEndOffFoll     = 0x04000
-	frameExclude        = 0x38000
+	frameExcludeCurrent = 0x08000
+	frameExcludeGroup   = 0x10000
+	frameExcludeTies    = 0x20000
 
 	frameDefault = frameRange | frameStartUnbounded | frameEndCurrent // without a frame clause
 )
@@ -209,8 +213,13 @@ func (b *Binder) frame(x *exprCtx, d *ast.WindowDef, w *winCall) error {
 			return b.errorf(d.Location, pgerrcode.WindowingError, "GROUPS mode requires an ORDER BY clause")
 		}
 	}
-	if o&frameExclude != 0 {
-		return b.unsupported(d.Location, "EXCLUDE in a window frame")
+	switch {
+	case o&frameExcludeCurrent != 0:
+		f.Exclude = logical.ExcludeCurrentRow
+	case o&frameExcludeGroup != 0:
+		f.Exclude = logical.ExcludeGroup
+	case o&frameExcludeTies != 0:
+		f.Exclude = logical.ExcludeTies
 	}
 	f.Start, f.End = logical.UnboundedPreceding, logical.CurrentRow
 	switch {
@@ -229,24 +238,11 @@ func (b *Binder) frame(x *exprCtx, d *ast.WindowDef, w *winCall) error {
 	case o&frameEndOffFoll != 0:
 		f.End = logical.OffsetFollowing
 	}
-	bind := func(n *ast.Node) (expr.Expr, error) {
-		if n == nil {
-			return nil, nil
-		}
-		if f.Mode != 'o' {
-			return nil, b.unsupported(d.Location, "an offset in a RANGE or GROUPS frame")
-		}
-		e, err := b.rowless(x.scope, n, "ROWS")
-		if err != nil {
-			return nil, err
-		}
-		return b.mustCoerce(e, types.OIDInt8, -1, implicit, location(n))
-	}
 	var err error
-	if f.StartOffset, err = bind(d.StartOffset); err != nil {
+	if f.StartOffset, f.StartInRange, err = b.frameOffset(x, d, w, d.StartOffset); err != nil {
 		return err
 	}
-	f.EndOffset, err = bind(d.EndOffset)
+	f.EndOffset, f.EndInRange, err = b.frameOffset(x, d, w, d.EndOffset)
 	return err
 }
 

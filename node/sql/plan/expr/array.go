@@ -3,6 +3,7 @@ package expr
 import (
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/builtins"
 	"github.com/atolldb/atoll/node/sql/pgerror"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -76,6 +77,7 @@ type Subscript struct {
 	Arg          Expr
 	Lower, Upper []Expr // Lower only for a slice
 	Slice        bool
+	JSON         bool // Arg is jsonb, and the subscripts are integers or texts
 	Typ          types.OID
 	TMod         int32
 }
@@ -114,19 +116,29 @@ func (e *Subscript) Eval(c *Ctx, row []types.Datum) (types.Datum, error) {
 	if err != nil || v.IsNull() {
 		return types.Null, err
 	}
-	lower, lnull, err := evalBounds(c, e.Lower, row)
-	if err != nil {
-		return types.Null, err
+	var room [4]types.Datum
+	upper := room[:0] // for a slice, behind its lower bounds
+	for _, l := range [...][]Expr{e.Lower, e.Upper} {
+		for _, x := range l {
+			if x == nil {
+				continue
+			}
+			s, err := x.Eval(c, row)
+			if err != nil || s.IsNull() {
+				return types.Null, err
+			}
+			upper = append(upper, s)
+		}
 	}
-	upper, unull, err := evalBounds(c, e.Upper, row)
-	if err != nil || lnull || unull {
-		return types.Null, err
-	}
-	if e.Typ == types.OIDChar && e.Arg.Type() == types.OIDName {
+	switch {
+	case e.JSON:
+		return builtins.JSONElement(c.Eval, append([]types.Datum{v}, upper...))
+	case e.Typ == types.OIDChar && e.Arg.Type() == types.OIDName:
 		return nameByte(v.Str(), upper), nil
-	}
-	if e.Slice {
-		return slice(v.Array(), e.Lower, e.Upper, lower, upper)
+	case e.Slice:
+		bounds, _ := e.bounds(upper)
+		part, err := v.Array().Slice(bounds, c.Eval.Grow)
+		return types.NewArray(part), err
 	}
 	arr := v.Array()
 	if len(upper) != len(arr.Dims) {
@@ -134,7 +146,7 @@ func (e *Subscript) Eval(c *Ctx, row []types.Datum) (types.Datum, error) {
 	}
 	pos := 0
 	for i, d := range arr.Dims {
-		k := upper[i] - int64(d.Lower)
+		k := upper[i].Int() - int64(d.Lower)
 		if k < 0 || k >= int64(d.Len) {
 			return types.Null, nil
 		}
@@ -144,57 +156,15 @@ func (e *Subscript) Eval(c *Ctx, row []types.Datum) (types.Datum, error) {
 }
 
 // nameByte subscripts a name, which PostgreSQL stores as 64 bytes that count from 0.
-func nameByte(name string, at []int64) types.Datum {
+func nameByte(name string, at []types.Datum) types.Datum {
 	const size = 64
 	switch {
-	case len(at) != 1 || at[0] < 0 || at[0] >= size:
+	case len(at) != 1 || at[0].Int() < 0 || at[0].Int() >= size:
 		return types.Null
-	case at[0] >= int64(len(name)):
+	case at[0].Int() >= int64(len(name)):
 		return types.NewString("")
 	}
-	return types.NewString(name[at[0] : at[0]+1])
-}
-
-func evalBounds(c *Ctx, l []Expr, row []types.Datum) (out []int64, null bool, err error) {
-	out = make([]int64, len(l))
-	for i, x := range l {
-		if x == nil {
-			continue
-		}
-		v, err := x.Eval(c, row)
-		if err != nil {
-			return nil, false, err
-		}
-		if v.IsNull() {
-			return nil, true, nil
-		}
-		out[i] = v.Int()
-	}
-	return out, false, nil
-}
-
-// slice cuts a one-dimensional array; more dimensions are not supported.
-func slice(arr *types.Array, le, ue []Expr, lower, upper []int64) (types.Datum, error) {
-	empty := types.NewArray(&types.Array{Elem: arr.Elem})
-	if len(arr.Dims) == 0 {
-		return empty, nil
-	}
-	if len(arr.Dims) > 1 || len(lower) > 1 {
-		return types.Null, pgerror.New(pgerrcode.FeatureNotSupported, "slices of multidimensional arrays are not supported")
-	}
-	d := arr.Dims[0]
-	lo, hi := int64(d.Lower), int64(d.Lower)+int64(d.Len)-1
-	if le[0] != nil {
-		lo = max(lo, lower[0])
-	}
-	if ue[0] != nil {
-		hi = min(hi, upper[0])
-	}
-	if lo > hi {
-		return empty, nil
-	}
-	vals := arr.Values[lo-int64(d.Lower) : hi-int64(d.Lower)+1]
-	return types.NewArray(&types.Array{Elem: arr.Elem, Values: vals, Dims: []types.ArrayDim{{Len: int32(len(vals)), Lower: 1}}}), nil
+	return types.NewString(name[at[0].Int():][:1])
 }
 
 // AnyArray is x op ANY (array), or ALL. Cmp compares its row's 0 (x) and 1 (an element).

@@ -88,6 +88,8 @@ type SetFunc struct {
 	Name string
 	Fn   SetFn
 	Args []expr.Expr
+	// Series: Fn is generate_series, which reads nothing and so may pause between its rows.
+	Series bool
 	// Routine is set for a user's function.
 	Routine *builtins.RoutineCall
 	// Named: the column has a name of its own, which an alias does not replace.
@@ -361,7 +363,20 @@ type Frame struct {
 	Mode                   byte // 'r' range, 'o' rows, 'g' groups
 	Start, End             FrameBound
 	StartOffset, EndOffset expr.Expr
+	// StartInRange and EndInRange are the in_range functions for the offsets of a range.
+	StartInRange, EndInRange expr.Fn
+	Exclude                  Exclusion
 }
+
+// Exclusion says which rows EXCLUDE takes out of a frame; 0: none.
+type Exclusion uint8
+
+// The values of Exclusion.
+const (
+	ExcludeCurrentRow Exclusion = iota + 1
+	ExcludeGroup
+	ExcludeTies
+)
 
 // FrameBound is one end of a frame.
 type FrameBound uint8

@@ -154,7 +154,7 @@ func (b *builder) setFuncs(l []*logical.SetFunc, at layout) ([]*physical.SetFunc
 		if err != nil {
 			return nil, err
 		}
-		p := &physical.SetFunc{Name: f.Name, Fn: f.Fn, Args: args, Strict: f.Strict, Width: len(f.Cols)}
+		p := &physical.SetFunc{Name: f.Name, Fn: f.Fn, Args: args, Strict: f.Strict, Series: f.Series, Width: len(f.Cols)}
 		if f.Scalar != nil {
 			if p.Scalar, err = b.compile(f.Scalar, at); err != nil {
 				return nil, err

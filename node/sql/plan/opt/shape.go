@@ -250,7 +250,8 @@ func (b *builder) window(v *logical.Window, need logical.Set) (physical.Node, er
 	}
 	for _, c := range v.Calls {
 		p := &physical.WindowCall{Name: c.Name, Kind: c.Kind, Typ: c.Col.Typ,
-			Frame: physical.Frame{Mode: c.Frame.Mode, Start: c.Frame.Start, End: c.Frame.End}}
+			Frame: physical.Frame{Mode: c.Frame.Mode, Start: c.Frame.Start, End: c.Frame.End,
+				StartInRange: c.Frame.StartInRange, EndInRange: c.Frame.EndInRange, Exclude: c.Frame.Exclude}}
 		if p.Args, err = b.compileAll(c.Args, at); err != nil {
 			return nil, err
 		}

@@ -122,6 +122,7 @@ type SetFunc struct {
 	Args   []expr.Expr
 	Scalar expr.Expr
 	Strict bool
+	Series bool
 	Width  int
 }
 
@@ -353,9 +354,11 @@ type WindowCall struct {
 
 // Frame is logical.Frame over slots.
 type Frame struct {
-	Mode                   byte
-	Start, End             logical.FrameBound
-	StartOffset, EndOffset expr.Expr
+	Mode                     byte
+	Start, End               logical.FrameBound
+	StartOffset, EndOffset   expr.Expr
+	StartInRange, EndInRange expr.Fn
+	Exclude                  logical.Exclusion
 }
 
 // Window yields the input's slots and one for each call. Its input is sorted by Partition,

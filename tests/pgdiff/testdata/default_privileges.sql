@@ -1,0 +1,60 @@
+-- ALTER DEFAULT PRIVILEGES, and CREATE SCHEMA with elements.
+CREATE ROLE dp_owner;
+CREATE ROLE dp_reader;
+CREATE ROLE dp_writer;
+GRANT USAGE ON SCHEMA pgdiff TO PUBLIC;
+CREATE VIEW defaults AS SELECT defaclrole::regrole::text AS role, defaclnamespace::regnamespace::text AS schema, defaclobjtype::text, defaclacl::text FROM pg_default_acl;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner GRANT SELECT ON TABLES TO dp_writer, dp_reader;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner GRANT USAGE ON SCHEMAS TO dp_reader, dp_writer;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner REVOKE ALL ON TYPES FROM PUBLIC;
+CREATE SCHEMA dp AUTHORIZATION dp_owner
+  CREATE VIEW v AS SELECT id FROM early
+  CREATE INDEX ON early (n)
+  GRANT UPDATE ON early TO dp_writer
+  CREATE TABLE early (id int PRIMARY KEY DEFAULT nextval('q'), n int)
+  CREATE TABLE dp.child (id int REFERENCES early)
+  CREATE SEQUENCE q;
+SELECT current_user, current_schemas(false);
+CREATE SCHEMA dp_wrong CREATE TABLE public.t (a int);
+CREATE SCHEMA dp_wrong CREATE TABLE t (a int) CREATE TABLE t (a int);
+SELECT current_user, current_schemas(false), to_regnamespace('dp_wrong');
+SET ROLE dp_owner;
+ALTER DEFAULT PRIVILEGES IN SCHEMA dp GRANT INSERT, DELETE ON TABLES TO dp_writer WITH GRANT OPTION;
+ALTER DEFAULT PRIVILEGES IN SCHEMA dp REVOKE GRANT OPTION FOR DELETE ON TABLES FROM dp_writer;
+ALTER DEFAULT PRIVILEGES IN SCHEMA dp REVOKE SELECT ON TABLES FROM dp_reader;
+ALTER DEFAULT PRIVILEGES IN SCHEMA dp GRANT USAGE ON SEQUENCES TO PUBLIC;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_reader GRANT SELECT ON TABLES TO dp_owner;
+ALTER DEFAULT PRIVILEGES IN SCHEMA dp GRANT USAGE ON SCHEMAS TO dp_reader;
+ALTER DEFAULT PRIVILEGES GRANT USAGE ON TABLES TO dp_reader;
+ALTER DEFAULT PRIVILEGES GRANT SELECT (a) ON TABLES TO dp_reader;
+ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC WITH GRANT OPTION;
+CREATE TABLE dp.late (id serial);
+CREATE FUNCTION dp.f() RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE TYPE dp.e AS ENUM ('a');
+SET ROLE dp_writer;
+INSERT INTO dp.late DEFAULT VALUES RETURNING id;
+INSERT INTO dp.early VALUES (1);
+SELECT dp.f();
+RESET ROLE;
+CREATE TABLE dp.other (id int);
+SELECT * FROM defaults ORDER BY 1, 2, 3;
+SELECT relname, relowner::regrole::text, relacl::text FROM pg_class WHERE relnamespace = 'dp'::regnamespace ORDER BY 1;
+SELECT nspacl::text, proacl::text, typacl::text FROM pg_namespace, pg_proc, pg_type WHERE nspname = 'dp' AND proname = 'f' AND typname = 'e';
+DROP TABLE dp.other, dp.late, dp.child;
+DROP VIEW dp.v;
+DROP TABLE dp.early;
+DROP SEQUENCE dp.q;
+DROP FUNCTION dp.f;
+DROP TYPE dp.e;
+DROP SCHEMA dp;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner REVOKE ALL ON SCHEMAS FROM dp_reader, dp_writer;
+DROP ROLE dp_reader;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner REVOKE ALL ON TABLES FROM dp_reader, dp_writer;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner GRANT ALL ON ROUTINES TO PUBLIC;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner REVOKE ALL ON TYPES FROM dp_owner;
+SELECT * FROM defaults ORDER BY 1, 2, 3;
+DROP ROLE dp_owner;
+ALTER DEFAULT PRIVILEGES FOR ROLE dp_owner GRANT ALL ON TYPES TO PUBLIC, dp_owner;
+SELECT * FROM defaults ORDER BY 1, 2, 3;
+DROP ROLE dp_owner, dp_reader, dp_writer;
