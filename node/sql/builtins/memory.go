@@ -307,10 +307,13 @@ func (c *EvalContext) ApplyTypmod(oid types.OID, typmod int32, explicit bool, d 
 	return types.ApplyTypmod(oid, typmod, explicit, d)
 }
 
-// Padded reports whether a type's values are padded up to its modifier: char(n) and its arrays.
+// Padded reports whether a type's values are padded up to its modifier: char(n), bit(n) and their arrays.
 func Padded(oid types.OID) bool {
 	t, ok := types.Lookup(oid)
-	return ok && (oid == types.OIDBPChar || t.IsArray() && t.Elem == types.OIDBPChar)
+	if ok && t.IsArray() {
+		oid = t.Elem
+	}
+	return oid == types.OIDBPChar || oid == types.OIDBit
 }
 
 // Nulls makes a list of n values, whose memory is charged before it is allocated.

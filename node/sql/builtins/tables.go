@@ -342,6 +342,7 @@ func newRegistry() *registry {
 		compareFuncs, intFuncs, floatFuncs, numericFuncs, stringFuncs, patternFuncs, byteaFuncs, castFuncs,
 		datetimeFuncs, arrayFuncs, jsonFuncs, inetFuncs, sessionFuncs, catalogFuncs, miscFuncs, setFuncs, aggregateFuncs,
 		textSearchFuncs, jsonPathFuncs,
+		moneyFuncs, bitFuncs, // bitFuncs takes some of stringFuncs
 	} {
 		add(r)
 	}

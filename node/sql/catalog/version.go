@@ -47,7 +47,7 @@ var newTypes = []types.OID{types.OIDCIText, types.OIDCITextArray, types.OIDJSONP
 func (t *Table) needsVersion() string {
 	switch {
 	case slices.ContainsFunc(t.Columns, func(c Column) bool { return slices.Contains(newScalars, c.Type.OID) }):
-		return "a column of a network type or of type xml"
+		return "a column of a network type, or of type bit, money or xml"
 	case len(t.Triggers) > 0:
 		return "a trigger"
 	case t.Materialized != nil:
@@ -79,7 +79,8 @@ func (t *Table) needsVersion() string {
 
 // newScalars are types of PostgreSQL itself whose values older binaries can't read.
 var newScalars = []types.OID{types.OIDInet, types.OIDInetArray, types.OIDCIDR, types.OIDCIDRArray, types.OIDMacaddr,
-	types.OIDMacaddrArray, types.OIDMacaddr8, types.OIDMacaddr8Array, types.OIDXML, types.OIDXMLArray}
+	types.OIDMacaddrArray, types.OIDMacaddr8, types.OIDMacaddr8Array, types.OIDXML, types.OIDXMLArray,
+	types.OIDMoney, types.OIDMoneyArray, types.OIDBit, types.OIDBitArray, types.OIDVarBit, types.OIDVarBitArray}
 
 // RequireVersion refuses a feature, with 55000, until clusterversion.SQLObjects is active. An empty
 // feature is never refused.

@@ -195,6 +195,10 @@ func typeFacets(t catalog.TypeRef) []any {
 			return []any{"character_maximum_length", n, "character_octet_length", n * 4}
 		}
 		return []any{"character_octet_length", 1 << 30}
+	case types.OIDBit, types.OIDVarBit:
+		if t.Mod > 0 {
+			return []any{"character_maximum_length", t.Mod}
+		}
 	case types.OIDText:
 		return []any{"character_octet_length", 1 << 30}
 	case types.OIDInt2:

@@ -255,7 +255,33 @@ func (x *expressions) BindUsing(ctx context.Context, e *ast.Node, table *catalog
 	if err != nil {
 		return nil, err
 	}
-	return func(row []types.Datum) (types.Datum, error) { return x.value(ctx, p, row) }, nil
+	convert := func(row []types.Datum) (types.Datum, error) { return x.value(ctx, p, row) }
+	if to.Mod < 0 || !cutsValues(to.OID) {
+		return convert, nil
+	}
+	// An explicit cast would cut a value that is too long. The change of a column must fail instead.
+	uncut, err := x.rowPlan(ctx, fmt.Sprintf("CAST((%s) AS %s)", text, typeText(to.OID, -1)), table)
+	if err != nil {
+		return nil, err
+	}
+	return func(row []types.Datum) (types.Datum, error) {
+		v, err := x.value(ctx, uncut, row)
+		if err == nil {
+			v, err = types.ApplyTypmod(to.OID, to.Mod, false, v)
+		}
+		if err == nil && to.Domain != 0 {
+			return convert(row) // with the domain's checks
+		}
+		return v, err
+	}, nil
+}
+
+// cutsValues reports whether an explicit cast to a type with a length cuts what does not fit.
+func cutsValues(oid types.OID) bool {
+	if t, ok := types.Lookup(oid); ok && t.IsArray() {
+		oid = t.Elem
+	}
+	return oid == types.OIDVarChar || oid == types.OIDBPChar || oid == types.OIDBit || oid == types.OIDVarBit
 }
 
 // refuse finds what a definition's expression can't have.

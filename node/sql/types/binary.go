@@ -47,6 +47,9 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		}
 		return be.AppendUint64(dst, d.bits), nil
 	case KindString:
+		if isBits(oid) {
+			return appendBitsBinary(dst, d.Str()), nil
+		}
 		if oid == OIDXML {
 			return appendXML(dst, d.Str()), nil
 		}
@@ -63,6 +66,9 @@ func AppendBinary(dst []byte, oid OID, d Datum, env *Env) ([]byte, error) {
 		if oid.IsEnum() {
 			dst = appendEnum(dst, oid, d, env)
 			return dst, env.PrintError()
+		}
+		if oid == OIDMoney {
+			return be.AppendUint64(dst, uint64(d.Cents())), nil
 		}
 		if isNetwork(oid) {
 			return appendNetworkBinary(dst, oid, d), nil
@@ -161,6 +167,12 @@ func ParseBinary(oid OID, typmod int32, b []byte, env *Env) (Datum, error) {
 		if fixed(8) {
 			return NewInt(int64(be.Uint64(b))), nil
 		}
+	case OIDMoney:
+		if fixed(8) {
+			return NewMoney(int64(be.Uint64(b))), nil
+		}
+	case OIDBit, OIDVarBit:
+		return parseBitsBinary(oid, typmod, b)
 	case OIDFloat4:
 		if fixed(4) {
 			return NewFloat(float64(math.Float32frombits(be.Uint32(b)))), nil

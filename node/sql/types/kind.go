@@ -4,7 +4,7 @@ import "unsafe"
 
 // KindOf returns how values of a type are held; KindNull for pseudo-types without values and
 // types that are not supported. Types that PostgreSQL has and Atoll does not yet
-// (money, bit, ranges, geometry) have no kind: a column can't be of such a type.
+// (ranges, geometry) have no kind: a column can't be of such a type.
 func KindOf(oid OID) Kind {
 	switch oid {
 	case OIDBool:
@@ -23,9 +23,9 @@ func KindOf(oid OID) Kind {
 		return KindTime
 	case OIDBytea, OIDTSVector, OIDTSQuery:
 		return KindBytes
-	case OIDInet, OIDCIDR, OIDMacaddr, OIDMacaddr8:
+	case OIDInet, OIDCIDR, OIDMacaddr, OIDMacaddr8, OIDMoney:
 		return KindBytes
-	case OIDXML:
+	case OIDXML, OIDBit, OIDVarBit:
 		return KindString
 	case OIDUUID:
 		return KindUUID

@@ -24,6 +24,9 @@ func ReadBytes[T string | []byte](oid OID, isBinary bool, src T) int64 {
 			size += 2 * datumBytes * (count(src, ',') + 1) // the list doubles while it grows
 		}
 	}
+	if isBits(elem) {
+		size += 16 * int64(len(src)) // a byte for each bit, twice
+	}
 	if elem == OIDJSON || elem == OIDJSONB {
 		size += jsonNodeBytes * (count(src, ',') + count(src, '[') + count(src, '{') + 1)
 	}

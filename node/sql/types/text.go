@@ -59,6 +59,9 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 		if oid.IsEnum() {
 			return appendEnum(dst, oid, d, env)
 		}
+		if oid == OIDMoney {
+			return appendMoney(dst, d.Cents())
+		}
 		if isNetwork(oid) {
 			return appendNetwork(dst, oid, d)
 		}
@@ -163,6 +166,10 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 		return NewString(s), checkXML(s, env.orDefault().Stop)
 	case OIDInet, OIDCIDR, OIDMacaddr, OIDMacaddr8:
 		return parseNetwork(oid, s)
+	case OIDBit, OIDVarBit:
+		return parseBits(oid, typmod, s)
+	case OIDMoney:
+		return parseMoney(s)
 	case OIDVoid:
 		return NewString(""), nil
 	case OIDInt2Vector, OIDOIDVector:
@@ -312,6 +319,8 @@ func ApplyTypmod(oid OID, typmod int32, explicit bool, d Datum) (Datum, error) {
 	switch oid {
 	case OIDVarChar, OIDBPChar:
 		return coerceChars(oid, typmod, d.Str(), explicit)
+	case OIDBit, OIDVarBit:
+		return coerceBits(oid, typmod, d.Str(), explicit)
 	case OIDNumeric:
 		v, err := ApplyNumericTypmod(d.Numeric(), typmod)
 		if err != nil {

@@ -174,6 +174,9 @@ func FormatType(oid OID, typmod int32) string {
 
 // TypeName is FormatType without a modifier: the name that error messages use.
 func TypeName(oid OID) string {
+	if oid == OIDBit {
+		return "bit"
+	}
 	if oid == OIDBPChar {
 		return "character"
 	}

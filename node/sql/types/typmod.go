@@ -56,6 +56,9 @@ func EncodeTypmod(oid OID, mods []int32) (int32, error) {
 		if mods[0] < 1 {
 			return 0, pgerror.New(pgerrcode.InvalidParameterValue, "length for type %s must be at least 1", name)
 		}
+		if mods[0] > maxBits {
+			return 0, pgerror.New(pgerrcode.InvalidParameterValue, "length for type %s cannot exceed %d", name, maxBits)
+		}
 		return mods[0], nil
 	case OIDNumeric:
 		return encodeNumericTypmod(mods)

@@ -54,3 +54,15 @@ CREATE TABLE wrong (a int NULL GENERATED ALWAYS AS IDENTITY);
 DO $$ BEGIN CREATE TABLE wrong (a int DEFAULT max(1)); EXCEPTION WHEN grouping_error THEN NULL; END $$;
 DO $$ BEGIN CREATE TABLE wrong (a int DEFAULT generate_series(1, 2)); EXCEPTION WHEN feature_not_supported THEN NULL; END $$;
 SELECT to_regclass('wrong');
+
+-- A shorter type cuts only blanks, unless USING says so.
+CREATE DOMAIN short AS varchar(2);
+CREATE TABLE names (n int, a text, b varchar(9)[], c char(6));
+INSERT INTO names VALUES (12345, 'abcde', '{abcde}', 'ab');
+ALTER TABLE names ALTER a TYPE varchar(3);
+ALTER TABLE names ALTER a TYPE char(3) USING upper(a);
+ALTER TABLE names ALTER a TYPE short;
+ALTER TABLE names ALTER b TYPE varchar(3)[];
+ALTER TABLE names ALTER n TYPE varchar(3);
+ALTER TABLE names ALTER a TYPE varchar(3) USING a::varchar(3), ALTER c TYPE char(3), ALTER n TYPE char(7);
+SELECT * FROM names;

@@ -8,8 +8,8 @@ import (
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
-// arrayExpr binds ARRAY[...]; want is the array type that a cast asks for, or 0.
-func (b *Binder) arrayExpr(x *exprCtx, n *ast.A_ArrayExpr, want types.OID) (expr.Expr, error) {
+// arrayExpr binds ARRAY[...]; want is the array type that a cast asks for, or 0, and mod is its modifier.
+func (b *Binder) arrayExpr(x *exprCtx, n *ast.A_ArrayExpr, want types.OID, mod int32) (expr.Expr, error) {
 	var l []expr.Expr
 	var locs []int32
 	nested := false
@@ -18,7 +18,7 @@ func (b *Binder) arrayExpr(x *exprCtx, n *ast.A_ArrayExpr, want types.OID) (expr
 		var err error
 		if sub := el.GetAArrayExpr(); sub != nil {
 			nested = true
-			e, err = b.arrayExpr(x, sub, want)
+			e, err = b.arrayExpr(x, sub, want, mod)
 		} else {
 			e, err = b.expr(x, el)
 		}
@@ -35,9 +35,12 @@ func (b *Binder) arrayExpr(x *exprCtx, n *ast.A_ArrayExpr, want types.OID) (expr
 		if !nested {
 			target = elemType(want)
 		}
+		if want != types.OIDBitArray { // for other types it is enough that the caller applies it
+			mod = -1
+		}
 		for i := range l {
 			var err error
-			if l[i], err = b.mustCoerce(l[i], target, -1, explicit, locs[i]); err != nil {
+			if l[i], err = b.mustCoerce(l[i], target, mod, explicit, locs[i]); err != nil {
 				return nil, err
 			}
 		}

@@ -1,6 +1,7 @@
 package bind
 
 import (
+	"cmp"
 	"errors"
 
 	"github.com/jackc/pgerrcode"
@@ -38,6 +39,7 @@ type castPath struct {
 	proc *builtins.Proc // pathFunc: takes 1 to 3 arguments (value, typmod, explicit)
 	elem *castPath
 	eval expr.Fn // pathEval
+	mod  int32   // of the target, for a function of two arguments
 }
 
 // findCast is PostgreSQL's find_coercion_pathway.
@@ -133,12 +135,16 @@ func (b *Binder) coerce(e expr.Expr, to types.OID, mod int32, ctx castContext, l
 	return b.withMod(out, to, mod, ctx), true, nil
 }
 
-func (b *Binder) applyPath(p castPath, e expr.Expr, to types.OID, _ int32, ctx castContext, loc int32) expr.Expr {
+func (b *Binder) applyPath(p castPath, e expr.Expr, to types.OID, mod int32, ctx castContext, loc int32) expr.Expr {
 	if p.kind == pathRelabel {
 		return &expr.Relabel{Arg: e, Typ: to, TMod: -1, Explicit: ctx == explicit}
 	}
+	p.mod = -1
+	if from := cmp.Or(elemType(e.Type()), e.Type()); cmp.Or(elemType(to), to) == types.OIDBit && types.KindOf(from) == types.KindInt {
+		p.mod = mod // the length says which bits of the integer count
+	}
 	fn, vol := pathFn(p, e.Type(), to, ctx)
-	return b.fold(&expr.Call{Name: typeName(to), Cast: castKind(ctx), Fn: fn, Strict: true, Vol: vol, Args: []expr.Expr{e}, Typ: to, TMod: -1, Location: loc})
+	return b.fold(&expr.Call{Name: typeName(to), Cast: castKind(ctx), Fn: fn, Strict: true, Vol: vol, Args: []expr.Expr{e}, Typ: to, TMod: p.mod, Location: loc})
 }
 
 func castKind(ctx castContext) expr.CastKind {

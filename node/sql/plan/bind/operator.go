@@ -235,6 +235,10 @@ func cmpFamily(t types.OID) types.OID {
 		return 'm'
 	case types.OIDMacaddr8:
 		return 'M'
+	case types.OIDMoney:
+		return '$'
+	case types.OIDBit, types.OIDVarBit:
+		return 'v'
 	case types.OIDInterval:
 		return 'I'
 	case types.OIDJSONB:

@@ -90,7 +90,7 @@ func (b *Binder) expr(x *exprCtx, n *ast.Node) (expr.Expr, error) {
 	case *ast.Node_SubLink:
 		return b.subLink(x, v.SubLink)
 	case *ast.Node_AArrayExpr:
-		return b.arrayExpr(x, v.AArrayExpr, 0)
+		return b.arrayExpr(x, v.AArrayExpr, 0, -1)
 	case *ast.Node_RowExpr:
 		l, err := b.rowArgs(x, v.RowExpr.Args)
 		if err != nil {
@@ -227,7 +227,11 @@ func (b *Binder) constant(n *ast.A_Const) (expr.Expr, error) {
 		}
 		c.Val, c.Typ = d, types.OIDNumeric
 	case *ast.A_Const_Bsval:
-		return nil, b.unsupported(n.Location, "bit string constants")
+		d, err := b.read(types.OIDBit, -1, v.Bsval.Bsval)
+		if err != nil {
+			return nil, b.at(err, n.Location)
+		}
+		c.Val, c.Typ = d, types.OIDBit
 	default:
 		c.Val, c.Typ = types.NewInt(0), types.OIDInt4 // protobuf leaves a zero out
 	}
@@ -320,7 +324,7 @@ func (b *Binder) typeCast(x *exprCtx, n *ast.TypeCast) (expr.Expr, error) {
 		return nil, err
 	}
 	if arr := n.Arg.GetAArrayExpr(); arr != nil && elemType(base.OID) != 0 {
-		e, err = b.arrayExpr(x, arr, base.OID)
+		e, err = b.arrayExpr(x, arr, base.OID, base.Mod)
 	} else {
 		e, err = b.exprFor(x, n.Arg, base.OID)
 	}

@@ -205,7 +205,7 @@ func pathFn(p castPath, from, to types.OID, ctx castContext) (expr.Fn, expr.Vola
 			return expr.Fn(fn), vol
 		case 2:
 			return func(c *builtins.EvalContext, a []types.Datum) (types.Datum, error) {
-				return fn(c, []types.Datum{a[0], types.NewInt(-1)})
+				return fn(c, []types.Datum{a[0], types.NewInt(int64(p.mod))})
 			}, vol
 		}
 		return func(c *builtins.EvalContext, a []types.Datum) (types.Datum, error) {
@@ -220,7 +220,9 @@ func pathFn(p castPath, from, to types.OID, ctx castContext) (expr.Fn, expr.Vola
 				return types.NewArray(&out), nil
 			}, expr.Immutable
 		}
-		fn, vol := pathFn(*p.elem, fe, te, ctx)
+		each := *p.elem
+		each.mod = p.mod
+		fn, vol := pathFn(each, fe, te, ctx)
 		return func(c *builtins.EvalContext, a []types.Datum) (types.Datum, error) {
 			out := *a[0].Array()
 			out.Elem = te
