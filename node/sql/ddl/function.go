@@ -197,10 +197,8 @@ func (x *Executor) storeFunction(ctx context.Context, f *catalog.Function, repla
 		if err := checkReplacement(old, f); err != nil {
 			return err
 		}
-		if old.Body != f.Body || old.Language != f.Language || old.Strict != f.Strict || old.Volatility != f.Volatility {
-			if err := x.refuseIndexed(ctx, old); err != nil {
-				return err
-			}
+		if err := x.refuseIndexed(ctx, old, f); err != nil {
+			return err
 		}
 		f.Header = old.Header
 		*old = *f
@@ -239,7 +237,10 @@ func checkReplacement(old, f *catalog.Function) error {
 
 // refuseIndexed refuses to change what a function returns while an index uses it. Writers compute a row's old entries
 // to remove them, so they would leave entries behind that lead to no row. REQUIRES: the function is locked.
-func (x *Executor) refuseIndexed(ctx context.Context, f *catalog.Function) error {
+func (x *Executor) refuseIndexed(ctx context.Context, f, to *catalog.Function) error {
+	if f.Body == to.Body && f.Language == to.Language && f.Strict == to.Strict && f.Volatility == to.Volatility {
+		return nil
+	}
 	dependents, err := x.Session.Catalog().Dependents(ctx, f)
 	if err != nil {
 		return err

@@ -127,7 +127,14 @@ func (x *Executor) alterFunction(ctx context.Context, s *ast.AlterFunctionStmt) 
 	if err != nil {
 		return err
 	}
-	return x.change(ctx, f, func(d catalog.Descriptor) error { return x.functionOptions(d.(*catalog.Function), s.Actions) })
+	return x.change(ctx, f, func(d catalog.Descriptor) error {
+		f := d.(*catalog.Function)
+		old := *f
+		if err := x.functionOptions(f, s.Actions); err != nil {
+			return err
+		}
+		return x.refuseIndexed(ctx, &old, f)
+	})
 }
 
 // moveRoutine gives a routine another name or another schema. An empty one stays.

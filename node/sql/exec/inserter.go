@@ -73,6 +73,9 @@ func (i *Inserter) Insert(ctx context.Context, rows [][]types.Datum) error {
 	return nil
 }
 
+// Written returns how many rows were inserted. A trigger may have skipped others.
+func (i *Inserter) Written() int64 { return i.op.affected }
+
 // Finish must follow the last row.
 func (i *Inserter) Finish(ctx context.Context) error {
 	i.rt.enter(ctx)

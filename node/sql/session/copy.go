@@ -234,7 +234,6 @@ func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data frontend.
 		return err
 	}
 	defer memory.Release(0)
-	total := int64(0)
 	for {
 		fields, err := d.Next()
 		if errors.Is(err, io.EOF) {
@@ -247,7 +246,7 @@ func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data frontend.
 		if err != nil {
 			return "", err
 		}
-		rows, size, total = append(rows, row), size+n, total+1
+		rows, size = append(rows, row), size+n
 		if len(rows) >= copyBatchRows || size >= copyBatchBytes {
 			if err := flush(); err != nil {
 				return "", c.where(err, d.Line(), "")
@@ -257,7 +256,7 @@ func (s *Session) copyFrom(ctx context.Context, c *copyStatement, data frontend.
 	if err := flush(); err != nil {
 		return "", c.where(err, d.Line(), "")
 	}
-	return fmt.Sprintf("COPY %d", total), ins.Finish(ctx)
+	return fmt.Sprintf("COPY %d", ins.Written()), ins.Finish(ctx)
 }
 
 // copyRow turns fields into values, and returns how much they count for a batch.

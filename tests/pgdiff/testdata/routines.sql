@@ -236,3 +236,13 @@ SELECT oid::regproc::text, oid::regprocedure::text, pg_get_function_arguments(oi
 SELECT 'fact'::regproc::text, 'pgdiff.which(numeric[])'::regprocedure::text, to_regproc('which'), to_regprocedure('fact(text)');
 SELECT routine_name, routine_type, data_type, external_language, security_type, is_deterministic FROM information_schema.routines WHERE routine_schema = 'pgdiff' ORDER BY 1, 3;
 DROP SCHEMA other;
+
+-- An index keeps its function as it is.
+CREATE FUNCTION keyed(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT coalesce($1, 0)';
+CREATE TABLE by_key (id int);
+CREATE INDEX ON by_key (keyed(id));
+ALTER FUNCTION keyed COST 5;
+-- differs: old entries of the index could not be found any more
+ALTER FUNCTION keyed STRICT;
+-- differs: the same
+CREATE OR REPLACE FUNCTION keyed(int) RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 1';
