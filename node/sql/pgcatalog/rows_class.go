@@ -31,6 +31,10 @@ func init() {
 		"pg_statio_all_tables": statTables(true), "pg_statio_user_tables": statTables(false),
 		"pg_proc": pgProc, "pg_trigger": pgTrigger,
 
+		"pg_stat_all_indexes": statIndexes, "pg_stat_user_indexes": statIndexes,
+		"pg_statio_all_indexes": statIndexes, "pg_statio_user_indexes": statIndexes,
+		"pg_statio_all_sequences": statSequences, "pg_statio_user_sequences": statSequences,
+
 		"pg_stat_database": pgStatDatabase, "pg_db_role_setting": pgDBRoleSetting,
 		"pg_available_extensions": pgAvailableExtensions, "pg_available_extension_versions": pgAvailableExtensions,
 	}

@@ -14,10 +14,14 @@ func init() {
 	infoRows = map[string]func(*scan) error{
 		"information_schema_catalog_name": infoCatalogName, "schemata": infoSchemata, "tables": infoTables, "columns": infoColumns,
 		"table_constraints": infoTableConstraints, "key_column_usage": infoKeyColumnUsage, "constraint_column_usage": infoConstraintColumnUsage,
-		"constraint_table_usage": infoConstraintTableUsage, "check_constraints": infoCheckConstraints, "sequences": infoSequences,
+		"constraint_table_usage": infoConstraintTableUsage, "check_constraints": both(infoCheckConstraints, infoDomainChecks), "sequences": infoSequences,
 		"domains": infoDomains, "domain_constraints": infoDomainConstraints,
 		"views": infoViews, "enabled_roles": infoEnabledRoles, "applicable_roles": infoApplicableRoles,
 		"routines": infoRoutines, "triggers": infoTriggers,
+
+		"parameters": infoParameters, "attributes": infoAttributes, "user_defined_types": infoUserDefinedTypes,
+		"element_types": both(columnElements, both(typeElements, routineElements)), "column_domain_usage": infoColumnDomainUsage,
+		"view_table_usage": viewUsage(false), "view_column_usage": viewUsage(true),
 
 		"table_privileges": infoTablePrivileges, "role_table_grants": infoRoleTableGrants, "referential_constraints": infoReferential,
 	}
@@ -218,8 +222,10 @@ func typeFacets(t catalog.TypeRef) []any {
 		return []any{"numeric_precision_radix", 10}
 	case types.OIDDate:
 		return []any{"datetime_precision", 0}
-	case types.OIDTime, types.OIDTimeTZ, types.OIDTimestamp, types.OIDTimestampTZ, types.OIDInterval:
-		if t.Mod >= 0 && t.OID != types.OIDInterval {
+	case types.OIDInterval:
+		return intervalFacets(t.Mod)
+	case types.OIDTime, types.OIDTimeTZ, types.OIDTimestamp, types.OIDTimestampTZ:
+		if t.Mod >= 0 {
 			return []any{"datetime_precision", t.Mod}
 		}
 		return []any{"datetime_precision", 6}
@@ -261,7 +267,7 @@ func infoTableConstraints(s *scan) error {
 		db := snap.databaseName()
 		return s.row("constraint_catalog", db, "constraint_schema", schema, "constraint_name", c.Name, "table_catalog", db,
 			"table_schema", schema, "table_name", t.Name, "constraint_type", constraintWords[c.Kind], "is_deferrable", c.Deferrable,
-			"initially_deferred", c.Deferred, "enforced", true, "nulls_distinct", nullsDistinct(c))
+			"initially_deferred", c.Deferred, "enforced", true, "nulls_distinct", nullsDistinct(t, c))
 	})
 	if err != nil {
 		return err
@@ -278,9 +284,10 @@ func infoTableConstraints(s *scan) error {
 	})
 }
 
-func nullsDistinct(c *catalog.Constraint) any {
+func nullsDistinct(t *catalog.Table, c *catalog.Constraint) any {
 	if c.Kind == catalog.UniqueConstraint {
-		return "YES"
+		ix := t.IndexByID(c.Index)
+		return ix == nil || !ix.NullsNotDistinct
 	}
 	return nil
 }

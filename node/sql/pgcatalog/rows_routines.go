@@ -294,25 +294,10 @@ var typeInList = regexp.MustCompile(`(?:"[^"]*"|\([^)]*\)|[^,])+`)
 
 // infoRoutines is information_schema.routines, for the routines of users.
 func infoRoutines(s *scan) error {
-	snap, err := s.snapshot()
-	if err != nil {
-		return err
-	}
-	db := snap.databaseName()
-	for _, f := range snap.functions {
-		may, err := s.q.Catalog.HasPrivilege(s.ctx, s.q.User, f, catalog.PrivExecute, false)
-		if err != nil {
-			return err
-		}
-		owns, err := s.q.Catalog.Owns(s.ctx, s.q.User, f)
-		if err != nil {
-			return err
-		}
-		if !may {
-			continue
-		}
+	return s.eachRoutine(func(snap *snapshot, f *catalog.Function, owns bool) error {
+		db := snap.databaseName()
 		schema := snap.schemaName(f.Schema)
-		row := []any{"specific_catalog", db, "specific_schema", schema, "specific_name", f.Name + "_" + strconv.Itoa(int(f.ID)),
+		row := []any{"specific_catalog", db, "specific_schema", schema, "specific_name", specificName(f),
 			"routine_catalog", db, "routine_schema", schema, "routine_name", f.Name, "routine_type", strings.ToUpper(f.Word()),
 			"routine_body", map[bool]string{true: "SQL", false: "EXTERNAL"}[f.Language == catalog.LanguageSQL],
 			"external_language", strings.ToUpper(f.Language), "parameter_style", "GENERAL", "is_deterministic", f.Volatility == 'i',
@@ -321,18 +306,9 @@ func infoRoutines(s *scan) error {
 		if owns {
 			row = append(row, "routine_definition", map[bool]string{false: f.Body}[f.Atomic])
 		}
-		if t, ok := types.Lookup(f.Result); ok && !f.Procedure {
-			name := snap.typeText(f.Result, s.q.Path)
-			if t.IsArray() {
-				name = "ARRAY"
-			} else if catalog.ID(f.Result) >= catalog.FirstUserID {
-				name = "USER-DEFINED"
-			}
-			row = append(row, "data_type", name, "is_null_call", f.Strict)
+		if !f.Procedure {
+			row = append(append(row, snap.typeColumns("type_", f.Result)...), "is_null_call", f.Strict, "dtd_identifier", 0)
 		}
-		if err := s.row(row...); err != nil {
-			return err
-		}
-	}
-	return nil
+		return s.row(row...)
+	})
 }

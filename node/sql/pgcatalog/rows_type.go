@@ -350,7 +350,10 @@ func (s *snapshot) infoType(oid types.OID) (dataType, schema, name string) {
 			name = s.arrayName(d.Head())
 		}
 	}
-	if t.IsArray() {
+	if e := s.extension(catalog.TypeExtension(oid)); e != nil {
+		dataType, schema = "USER-DEFINED", s.schemaName(e.Schema)
+	}
+	if t.IsArray() && !oid.IsDomain() {
 		dataType = "ARRAY"
 	}
 	return dataType, schema, name
@@ -400,6 +403,22 @@ func infoDomainConstraints(s *scan) error {
 			err := s.row("constraint_catalog", db, "constraint_schema", schema, "constraint_name", k.Name, "domain_catalog", db,
 				"domain_schema", schema, "domain_name", t.Name, "is_deferrable", false, "initially_deferred", false)
 			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// infoDomainChecks adds the checks of domains to information_schema.check_constraints.
+func infoDomainChecks(s *scan) error {
+	return s.eachType(func(snap *snapshot, t *catalog.Type) error {
+		if ok, err := s.owns(t); err != nil || !ok {
+			return err
+		}
+		for _, k := range t.Checks {
+			if err := s.row("constraint_catalog", snap.databaseName(), "constraint_schema", snap.schemaName(t.Schema), "constraint_name", k.Name,
+				"check_clause", "("+snap.domainExpr(k, s.q.Path)+")"); err != nil {
 				return err
 			}
 		}
