@@ -98,6 +98,12 @@ func (a *alteration) columnType(ctx context.Context, cmd *ast.AlterTableCmd) err
 	if err := storable(c.Name, to.OID); err != nil {
 		return err
 	}
+	if c.Collation, err = keyCollation(list(def.CollClause.GetCollname()), to.OID); err != nil {
+		return err
+	}
+	if c.Collation == "default" {
+		c.Collation = ""
+	}
 	if to == c.Type && def.RawDefault == nil {
 		return nil
 	}
