@@ -65,7 +65,7 @@ func deparse(n *ast.Node) (text string, exact bool, err error) {
 	}
 	same := func(text string) bool {
 		sts, err := Parse(text)
-		return err == nil && len(sts) == 1 && proto.Equal(essence(n), essence(sts[0].Node))
+		return err == nil && len(sts) == 1 && SameTree(n, sts[0].Node)
 	}
 	if text, err = write(n); err != nil || same(text) {
 		return text, err == nil, err
@@ -100,6 +100,9 @@ func inCalls(n *ast.Node, function string) *ast.Node {
 	}
 	return n
 }
+
+// SameTree reports whether two trees differ only in how they were written.
+func SameTree(a, b *ast.Node) bool { return proto.Equal(essence(a), essence(b)) }
 
 // essence returns a copy of a tree without what only tells how it was written.
 func essence(n *ast.Node) *ast.Node {

@@ -1,6 +1,8 @@
 package bind
 
 import (
+	"slices"
+
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -159,6 +161,22 @@ func (b *Binder) bindDistinctOn(q *selectBody) error {
 		}
 		if !leading {
 			return b.errorf(at[p], pgerrcode.InvalidColumnReference, "SELECT DISTINCT ON expressions must match initial ORDER BY expressions")
+		}
+	}
+	return b.sortDistinctOn(q, at)
+}
+
+// sortDistinctOn adds the DISTINCT ON items that ORDER BY leaves out to it. PostgreSQL always returns the rows in
+// that order, and applications rely on it.
+func (b *Binder) sortDistinctOn(q *selectBody, at map[int]int32) error {
+	for _, p := range q.on {
+		typ := q.at(p).e.Type()
+		if err := b.equatable(typ, at[p]); err != nil {
+			return err
+		}
+		sorted := slices.ContainsFunc(q.sort, func(it sortItem) bool { return it.pos == p })
+		if !sorted && typ != types.OIDUnknown && b.orderable(typ, at[p]) == nil {
+			q.sort = append(q.sort, sortItem{p, &ast.SortBy{}})
 		}
 	}
 	return nil

@@ -1,10 +1,12 @@
 package bind
 
 import (
+	"reflect"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
 
+	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/plan/expr"
 	"github.com/atolldb/atoll/node/sql/plan/logical"
@@ -26,6 +28,9 @@ func (b *Binder) subLink(x *exprCtx, n *ast.SubLink) (expr.Expr, error) {
 	}
 	b.nsub++
 	s := &expr.Subquery{Number: b.nsub, Plan: q.node, TMod: -1, Typ: types.OIDBool}
+	if !x.inAgg {
+		s.Source = n
+	}
 	switch n.SubLinkType {
 	case ast.SubLinkType_EXISTS_SUBLINK:
 		s.Kind = expr.ExistsSubquery
@@ -167,4 +172,32 @@ func (b *Binder) rowSubquery(x *exprCtx, op string, n *ast.A_Expr, sub *ast.SubL
 }
 
 // equalExpr says whether two expressions are the same: GROUP BY matching, DISTINCT.
-func equalExpr(a, c expr.Expr) bool { return logical.EqualExpr(a, c) }
+// Both are of one SELECT, so subqueries that are written alike mean the same.
+func equalExpr(a, c expr.Expr) bool {
+	if logical.EqualExpr(a, c) {
+		return true
+	}
+	if a == nil || reflect.TypeOf(a) != reflect.TypeOf(c) {
+		return false
+	}
+	var seen []*expr.Subquery
+	first := func(e expr.Expr) expr.Expr {
+		s, ok := e.(*expr.Subquery)
+		if !ok || s.Source == nil {
+			return nil
+		}
+		for _, o := range seen {
+			if o.Kind == s.Kind && o.Typ == s.Typ && parser.SameTree(sourceOf(o), sourceOf(s)) {
+				return o
+			}
+		}
+		seen = append(seen, s)
+		return s
+	}
+	a = replaceTop(a, first)
+	return len(seen) > 0 && logical.EqualExpr(a, replaceTop(c, first))
+}
+
+func sourceOf(s *expr.Subquery) *ast.Node {
+	return &ast.Node{Node: &ast.Node_SubLink{SubLink: s.Source.(*ast.SubLink)}}
+}

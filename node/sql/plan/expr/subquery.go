@@ -26,6 +26,8 @@ type Subquery struct {
 	Kind SubqueryKind
 	// Plan is a logical.Node until package opt replaces it by a physical one.
 	Plan any
+	// Source is the parse tree, by which the binder knows a subquery that a SELECT repeats. It may be nil.
+	Source any
 	// Number counts the statement's subqueries (EXPLAIN: SubPlan 1).
 	Number int
 	// Test holds the left operands of ANY and ALL; Cmp compares them with the subquery's
