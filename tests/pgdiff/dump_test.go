@@ -51,6 +51,10 @@ CREATE INDEX ON member USING gin (bio shop.gin_trgm_ops, words);
 INSERT INTO member (mail, bio) VALUES ('Ann@Example', 'likes dumps'), ('bob', 'likes dumps');
 CREATE VIEW ann AS SELECT mail, words FROM member WHERE mail = 'ANN@example' AND mail LIKE 'ann%' AND mail IN ('ann@example', 'x') AND bio OPERATOR(shop.%) 'like dump';
 CREATE ROLE lender; CREATE ROLE borrower;
+CREATE TABLE visit (ip inet PRIMARY KEY, net cidr DEFAULT '10/8', mac macaddr, flags bit(3) DEFAULT B'101', paid money, page xml);
+INSERT INTO visit VALUES ('::1', DEFAULT, '01:02:03:04:05:06', DEFAULT, '-1234.5', '<a>b</a>');
+ALTER DEFAULT PRIVILEGES IN SCHEMA shop GRANT SELECT ON TABLES TO borrower;
+ALTER DEFAULT PRIVILEGES FOR ROLE lender REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC;
 GRANT SELECT ON plain TO lender WITH GRANT OPTION;
 SET ROLE lender; GRANT SELECT ON plain TO borrower;`
 

@@ -17,11 +17,17 @@ import (
 var sizeUnits = []string{"bytes", "kB", "MB", "GB", "TB", "PB"}
 
 // prettySize is pg_size_pretty: the smallest unit in which the size is below 10240, rounded half away from zero.
-func prettySize(_ *EvalContext, a []types.Datum) (types.Datum, error) {
-	size := numericOf(a[0])
-	n, unit := size, 0
-	for ; unit < len(sizeUnits)-1 && pgnumeric.Compare(new(apd.Decimal).Abs(n), apd.New(10240, 0)) >= 0; unit++ {
-		halves, err := pgnumeric.DivTrunc(size, apd.New(512<<(10*unit), 0))
+func prettySize(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+	n := numericOf(a[0])
+	if err := ctx.Grow(8 * pgnumeric.TextLen(n)); err != nil { // for the digits of a huge number
+		return types.Null, err
+	}
+	size, unit := new(apd.Decimal).Abs(n), 0
+	for limit := int64(10240); unit < len(sizeUnits)-1 && pgnumeric.Compare(size, apd.New(limit, 0)) >= 0; unit++ {
+		limit = (2*10240 - 1) * 512 << (10 * unit) // what the next unit rounds up to 10240
+	}
+	if unit > 0 {
+		halves, err := pgnumeric.DivTrunc(n, apd.New(512<<(10*(unit-1)), 0))
 		if err != nil {
 			return types.Null, err
 		}

@@ -49,6 +49,7 @@ SELECT count(*) OVER (ORDER BY d RANGE '-1 day' PRECEDING) FROM points;
 SELECT count(*) OVER (ORDER BY k GROUPS -1 PRECEDING) FROM points;
 SELECT count(*) OVER (ORDER BY k GROUPS NULL PRECEDING) FROM points;
 SELECT count(*) OVER (ORDER BY k RANGE id PRECEDING) FROM points;
+SELECT rank() OVER (ORDER BY 1) FROM points GROUP BY 1;
 SELECT min(generate_series(1, k)) OVER () FROM points;
 
 SELECT g, percentile_cont(0.3) WITHIN GROUP (ORDER BY k), percentile_disc(0.3) WITHIN GROUP (ORDER BY k DESC), mode() WITHIN GROUP (ORDER BY s),

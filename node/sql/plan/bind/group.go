@@ -55,6 +55,11 @@ func (b *Binder) groupItem(q *selectBody, n *ast.Node) (expr.Expr, error) {
 					return nil, b.errorf(t.loc, pgerrcode.GroupingError, "aggregate functions are not allowed in GROUP BY")
 				}
 			}
+			for _, w := range q.lv.wins {
+				if w.call.Col.ID == id {
+					return nil, b.errorf(t.loc, pgerrcode.WindowingError, "window functions are not allowed in GROUP BY")
+				}
+			}
 		}
 		var err error
 		t.e, err = b.textIfUnknown(t.e)
