@@ -31,7 +31,7 @@ clean: ## remove bin/
 	rm -rf bin
 
 ##@ Test suites (SAMPLE=1 runs only the part of a suite that CI runs)
-.PHONY: test test-all test-unit test-race test-infra test-sim test-pgdiff test-fuzz test-e2e test-kube test-regress test-apps
+.PHONY: test test-all test-unit test-race test-infra test-sim test-pgdiff test-fuzz test-e2e test-kube test-regress test-apps test-orms
 suite = .ci/test $(if $(SAMPLE),--sample) $(@:test-%=%)
 
 test: deps-test build ## what CI runs: lint, unit tests, and a sample of each long suite
@@ -65,6 +65,9 @@ test-kube: deps build ## the local Kubernetes, Atoll on it, and its zones lost (
 	$(suite)
 
 test-regress: deps-test build ## PostgreSQL's regression scripts, scored: [PGSRC=its source] [ONLY=a,b] [DETAILS=file] [REWRITE=1]
+	$(suite)
+
+test-orms: deps build ## programs with Django, Rails, GORM and other frameworks: [RUN=program]
 	$(suite)
 
 test-apps: deps-test build ## the schemas of applications, beside PostgreSQL: CORPUS=folder [RUN=application]

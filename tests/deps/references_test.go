@@ -180,7 +180,7 @@ func files(t *testing.T, ext string) []string {
 		if err != nil {
 			return err
 		}
-		if d.IsDir() && (strings.HasPrefix(rel, ".") && rel != "." || rel == "bin" || rel == "data") {
+		if d.IsDir() && (strings.HasPrefix(rel, ".") && rel != "." || rel == "bin" || rel == "data" || d.Name() == "node_modules") {
 			return filepath.SkipDir
 		}
 		if !d.IsDir() && filepath.Ext(rel) == ext {
