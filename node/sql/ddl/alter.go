@@ -3,6 +3,7 @@ package ddl
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
@@ -307,7 +308,7 @@ func (a *alteration) command(ctx context.Context, cmd *ast.AlterTableCmd) error 
 		ast.AlterTableType_AT_ReplicaIdentity:
 		return nil // nothing here that they could change
 	}
-	return pgerror.New(pgerrcode.FeatureNotSupported, "this form of ALTER TABLE is not supported yet")
+	return pgerror.New(pgerrcode.FeatureNotSupported, "ALTER TABLE action %s is not supported yet", strings.TrimPrefix(cmd.Subtype.String(), "AT_"))
 }
 
 func noConstraint(name, table string) error {

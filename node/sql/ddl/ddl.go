@@ -178,7 +178,7 @@ func statement(n *ast.Node) (runner, string, bool) {
 	case *ast.Node_CreateTrigStmt:
 		return func(x *Executor, ctx context.Context) error { return x.createTrigger(ctx, s.CreateTrigStmt) }, "CREATE TRIGGER", true
 	case *ast.Node_DefineStmt, *ast.Node_CreateRangeStmt:
-		return unsupported("user-defined base types, range types, operators and aggregates are not supported yet"), "", true
+		return unsupported("user-defined base types, range types, collations, operators and aggregates are not supported yet"), "", true
 	}
 	return nil, "", false
 }
