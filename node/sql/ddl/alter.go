@@ -91,7 +91,7 @@ func (x *Executor) alterTable(ctx context.Context, s *ast.AlterTableStmt) error 
 	// PostgreSQL's passes: drops, type changes, added columns, then the rest.
 	for pass := range 4 {
 		for _, c := range s.Cmds {
-			if cmd := c.GetAlterTableCmd(); alterPass(cmd.Subtype) == pass {
+			if cmd := c.GetAlterTableCmd(); alterPass(cmd) == pass {
 				if err := a.command(ctx, cmd); err != nil {
 					return err
 				}
@@ -194,8 +194,12 @@ func touchesRows(c *ast.AlterTableCmd) bool {
 	return true
 }
 
-func alterPass(t ast.AlterTableType) int {
-	switch t {
+func alterPass(cmd *ast.AlterTableCmd) int {
+	switch cmd.Subtype {
+	case ast.AlterTableType_AT_ColumnDefault:
+		if cmd.Def == nil { // DROP DEFAULT
+			return 0
+		}
 	case ast.AlterTableType_AT_DropColumn, ast.AlterTableType_AT_DropConstraint, ast.AlterTableType_AT_DropNotNull, ast.AlterTableType_AT_DropIdentity,
 		ast.AlterTableType_AT_DropExpression:
 		return 0

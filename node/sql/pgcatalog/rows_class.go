@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"fmt"
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/types"
 )
@@ -187,10 +188,8 @@ func pgAttribute(s *scan) error {
 	}
 	for _, t := range snap.tables {
 		if !skip(t.ID) {
-			for _, c := range t.VisibleColumns() {
-				if err := s.attribute(t.ID, int(c.ID), c); err != nil {
-					return err
-				}
+			if err := s.tableAttributes(t); err != nil {
+				return err
 			}
 		}
 		for _, ix := range indexes(t) {
@@ -222,6 +221,21 @@ func pgAttribute(s *scan) error {
 			if err := s.attribute(q.ID, i+1, &c); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// tableAttributes emits a row for every column number that the table has used. pg_dump refuses a table
+// with a gap, so dropped columns have a row too, as in PostgreSQL.
+func (s *scan) tableAttributes(t *catalog.Table) error {
+	for id := catalog.ColumnID(1); id < t.NextColumn; id++ {
+		c := t.ColumnByID(id)
+		if c == nil || !c.State.Readable() {
+			c = &catalog.Column{Name: fmt.Sprintf("........pg.dropped.%d........", id), Type: catalog.TypeRef{Mod: -1}}
+		}
+		if err := s.attribute(t.ID, int(id), c); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -274,7 +288,7 @@ func (s *scan) attribute(rel catalog.ID, num int, c *catalog.Column) error {
 	return s.row("attrelid", rel, "attname", c.Name, "atttypid", declared, "attstattarget", c.StatTarget, "attlen", t.Len,
 		"attnum", num, "attndims", dims, "attcacheoff", -1, "atttypmod", mod, "attbyval", t.ByVal, "attalign", t.Align,
 		"attstorage", t.Storage, "attcompression", "", "attnotnull", c.NotNull, "atthasdef", c.Expression() != "", "atthasmissing", c.HasMissing,
-		"attidentity", identity, "attgenerated", generated, "attisdropped", false, "attislocal", true, "attinhcount", 0,
+		"attidentity", identity, "attgenerated", generated, "attisdropped", c.Type.OID == 0, "attislocal", true, "attinhcount", 0,
 		"attcollation", collation, "attmissingval", missing)
 }
 
