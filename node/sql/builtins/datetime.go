@@ -18,6 +18,7 @@ func datetimeFuncs(r *registry) {
 	makeFuncs(r)
 	truncFuncs(r)
 	partFuncs(r)
+	periodFuncs(r)
 }
 
 func ts(v int64, err error) (types.Datum, error) { return types.NewTimestamp(v), err }
@@ -83,6 +84,19 @@ func dateArith(r *registry) {
 	}
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) { return dateTime(a[0].Int(), a[1].Int()) }, "datetime_timestamp")
 	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) { return dateTime(a[1].Int(), a[0].Int()) }, "timedate_pl(time,date)")
+	r.fn(func(ctx *EvalContext, a []types.Datum) (types.Datum, error) {
+		local, err := dateTime(a[0].Int(), a[1].Int())
+		if err != nil {
+			return types.Null, err
+		}
+		return ts(pgtime.CheckTimestamp(pgtime.LocalToUTC(local.Int(), ctx.location())))
+	}, "timestamptz(date,time)")
+	dateTimeTZ := func(d, t int64) (types.Datum, error) {
+		us, east := pgtime.UnpackTimeTZ(t)
+		return dateTime(d, us-int64(east)*pgtime.MicrosPerSecond)
+	}
+	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) { return dateTimeTZ(a[0].Int(), a[1].Int()) }, "datetimetz_timestamptz")
+	r.fn(func(_ *EvalContext, a []types.Datum) (types.Datum, error) { return dateTimeTZ(a[1].Int(), a[0].Int()) }, "timetzdate_pl(timetz,date)")
 }
 
 func timeArith(r *registry) {

@@ -45,7 +45,7 @@ func (t *text) json(oid types.OID, d types.Datum) {
 			return
 		}
 	case types.KindTimestamp, types.KindDate:
-		t.quoted(isoTime(outText(oid, d, t.ctx), oid))
+		t.quoted(isoTime(oid, d, t.ctx))
 		return
 	case types.KindArray:
 		a := d.Array()
@@ -112,7 +112,8 @@ func (t *text) jsonArray(a *types.Array, dims []types.ArrayDim, vals []types.Dat
 }
 
 // isoTime turns PostgreSQL's "2024-01-31 10:00:00+00" into JSON's "2024-01-31T10:00:00+00:00".
-func isoTime(s string, oid types.OID) string {
+func isoTime(oid types.OID, d types.Datum, ctx *EvalContext) string {
+	s := types.Text(oid, d, &types.Env{Location: ctx.location()}) // DateStyle does not count in JSON
 	if oid == types.OIDDate {
 		return s
 	}
@@ -147,7 +148,7 @@ func keyText(oid types.OID, d types.Datum, ctx *EvalContext) (string, error) {
 		return "", pgerror.New(pgerrcode.InvalidParameterValue, "key value must be scalar, not array, composite, or json")
 	}
 	if d.Kind() == types.KindTimestamp || d.Kind() == types.KindDate {
-		return isoTime(outText(oid, d, ctx), oid), nil
+		return isoTime(oid, d, ctx), nil
 	}
 	return castText(oid, d, ctx), nil
 }

@@ -1,10 +1,11 @@
 package pgformat
 
 import (
-	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/jackc/pgerrcode"
 
@@ -12,18 +13,90 @@ import (
 	"github.com/atolldb/atoll/node/sql/pgtime"
 )
 
-// dateParser is what to_timestamp and to_date read.
-type dateParser struct {
-	y, m, d, doy, cc   int64
-	yearDigits         int   // the length of the pattern that gave y
-	precision          int32 // of the seconds, by FF1 to FF6; -1: all digits
-	bc, pm, ampm, h12  bool
-	julian             int64
-	h, mi, s, us, ssss int64
-	haveSSSS           bool
-	offset             int64
-	haveTZ             bool
+// dateField is a quantity that patterns set. As in PostgreSQL, a field that is 0 counts as not given.
+type dateField int
+
+const (
+	fieldIgnored dateField = iota
+	fieldYear
+	fieldCentury
+	fieldBC
+	fieldMonth
+	fieldDay
+	fieldDayOfYear
+	fieldWeekday // 1 is Sunday
+	fieldWeek
+	fieldWeekOfMonth
+	fieldJulian
+	fieldHour
+	fieldPM
+	fieldMinute
+	fieldSecond
+	fieldSecondOfDay
+	fieldMilli
+	fieldMicro
+	fieldZoneHour
+	fieldZoneMinute
+	fieldCount
+)
+
+// convention is a way to name a day. A template must keep to one.
+type convention uint8
+
+const (
+	neutral convention = iota
+	gregorian
+	isoWeek
+)
+
+// inputPattern says how a pattern is read. It has either a width, for digits, or words.
+type inputPattern struct {
+	field      dateField
+	width      int
+	convention convention
+	words      []string
 }
+
+var inputPatterns = map[string]inputPattern{
+	"Y,YYY": {fieldYear, 5, gregorian, nil}, "YYYY": {fieldYear, 4, gregorian, nil}, "YYY": {fieldYear, 3, gregorian, nil},
+	"YY": {fieldYear, 2, gregorian, nil}, "Y": {fieldYear, 1, gregorian, nil},
+	"IYYY": {fieldYear, 4, isoWeek, nil}, "IYY": {fieldYear, 3, isoWeek, nil}, "IY": {fieldYear, 2, isoWeek, nil}, "I": {fieldYear, 1, isoWeek, nil},
+	"CC": {field: fieldCentury, width: 2}, "Q": {field: fieldIgnored, width: 1}, "J": {field: fieldJulian, width: 1},
+	"MM": {fieldMonth, 2, gregorian, nil}, "DD": {fieldDay, 2, gregorian, nil}, "W": {fieldWeekOfMonth, 1, gregorian, nil},
+	"DDD": {fieldDayOfYear, 3, gregorian, nil}, "IDDD": {fieldDayOfYear, 3, isoWeek, nil},
+	"D": {fieldWeekday, 1, gregorian, nil}, "ID": {fieldWeekday, 1, isoWeek, nil},
+	"WW": {fieldWeek, 2, gregorian, nil}, "IW": {fieldWeek, 2, isoWeek, nil},
+	"HH": {field: fieldHour, width: 2}, "HH12": {field: fieldHour, width: 2}, "HH24": {field: fieldHour, width: 2},
+	"MI": {field: fieldMinute, width: 2}, "SS": {field: fieldSecond, width: 2},
+	"SSSS": {field: fieldSecondOfDay, width: 4}, "SSSSS": {field: fieldSecondOfDay, width: 5},
+	"MS": {field: fieldMilli, width: 3}, "US": {field: fieldMicro, width: 6},
+	"FF1": {field: fieldMicro, width: 1}, "FF2": {field: fieldMicro, width: 2}, "FF3": {field: fieldMicro, width: 3},
+	"FF4": {field: fieldMicro, width: 4}, "FF5": {field: fieldMicro, width: 5}, "FF6": {field: fieldMicro, width: 6},
+	"TZH": {field: fieldZoneHour, width: 2}, "TZM": {field: fieldZoneMinute, width: 2},
+	"MONTH": {fieldMonth, 0, gregorian, monthNames}, "MON": {fieldMonth, 0, gregorian, monthNames}, "RM": {fieldMonth, 0, gregorian, romanMonth},
+	"DAY": {field: fieldWeekday, words: dayNames}, "DY": {field: fieldWeekday, words: dayNames},
+	"AM": {field: fieldPM, words: []string{"am", "pm"}}, "A.M.": {field: fieldPM, words: []string{"a.m.", "p.m."}},
+	"PM": {field: fieldPM, words: []string{"am", "pm"}}, "P.M.": {field: fieldPM, words: []string{"a.m.", "p.m."}},
+	"AD": {field: fieldBC, words: []string{"ad", "bc"}}, "A.D.": {field: fieldBC, words: []string{"a.d.", "b.c."}},
+	"BC": {field: fieldBC, words: []string{"ad", "bc"}}, "B.C.": {field: fieldBC, words: []string{"a.d.", "b.c."}},
+}
+
+// dateParser reads the text of to_timestamp and to_date.
+type dateParser struct {
+	text    string
+	at      int
+	exact   bool // FX: spaces count
+	skipped int  // characters read since the last pattern, less those that the template had for them
+
+	fields     [fieldCount]int64
+	convention convention
+	yearDigits int   // the length of the pattern that gave the year
+	precision  int32 // of the seconds, by FF1 to FF6; -1: all digits
+	clock12    bool
+	zoneSign   int64 // 0 without TZH and TZM
+}
+
+const spaces = " \t\n\v\f\r"
 
 func errFormatValue(format string, args ...any) *pgerror.Error {
 	return pgerror.New(pgerrcode.InvalidDatetimeFormat, format, args...)
@@ -31,303 +104,279 @@ func errFormatValue(format string, args ...any) *pgerror.Error {
 
 // ParseTimestamp is to_timestamp: it returns a timestamptz. Text without an offset is in loc.
 func ParseTimestamp(s, template string, loc *time.Location, stop func() bool) (int64, error) {
-	p, days, err := parseByFormat(s, template, stop)
+	p, days, clock, err := parseByFormat(s, template, stop)
 	if err != nil {
 		return 0, err
 	}
-	clock := p.h*pgtime.MicrosPerHour + p.mi*pgtime.MicrosPerMinute + p.s*pgtime.MicrosPerSecond + p.us
-	local := pgtime.RoundTimestamp(days*pgtime.MicrosPerDay+clock, p.precision)
-	if p.haveTZ {
-		return pgtime.CheckTimestamp(local - p.offset*pgtime.MicrosPerSecond)
+	if days > pgtime.TimestampEndDate || days < -pgtime.EpochJulian-1 {
+		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "timestamp out of range")
 	}
-	return pgtime.CheckTimestamp(pgtime.LocalToUTC(local, loc))
+	ts := days*pgtime.MicrosPerDay + clock
+	if p.zoneSign != 0 {
+		ts -= p.zoneSign * (p.fields[fieldZoneHour]*pgtime.MicrosPerHour + p.fields[fieldZoneMinute]*pgtime.MicrosPerMinute)
+	} else {
+		ts = pgtime.LocalToUTC(ts, loc)
+	}
+	return pgtime.CheckTimestamp(pgtime.RoundTimestamp(ts, p.precision))
 }
 
 // ParseDate is to_date.
 func ParseDate(s, template string, stop func() bool) (int32, error) {
-	_, days, err := parseByFormat(s, template, stop)
+	_, days, _, err := parseByFormat(s, template, stop)
 	if err != nil {
 		return 0, err
 	}
-	return pgtime.CheckDate(days)
+	if !pgtime.DateInRange(days) {
+		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "date out of range: \"%s\"", s)
+	}
+	return int32(days), nil
 }
 
-func parseByFormat(s, f string, stop func() bool) (*dateParser, int64, error) {
-	p := &dateParser{precision: -1}
-	in := s
+func parseByFormat(s, f string, stop func() bool) (p *dateParser, days, clock int64, err error) {
+	p = &dateParser{text: s, precision: -1}
 	nodes := parseDateFormat(f, stop)
-	for i, n := range nodes {
-		if stop() {
-			break
+	// A shorter text leaves the remaining fields at their defaults.
+	for i := 0; i < len(nodes) && p.rest() != "" && !stop(); i++ {
+		n := nodes[i]
+		if n.key != "FX" && (n.key != "" || i == 0) {
+			p.skipSpaces()
 		}
 		if n.key == "" {
-			in = skipLiteral(in, n.text)
+			p.literal(n)
 			continue
 		}
-		in = strings.TrimLeft(in, " \t\n")
-		if i > 0 && nodes[i-1].key == "" {
-			for in != "" && !isWordByte(in[0]) && in[0] != '-' && in[0] != '+' && in[0] < 0x80 {
-				in = in[1:]
-			}
+		if err := p.pattern(n, !n.fm && n.th == "" && i+1 < len(nodes) && beginsWithDigit(nodes[i+1])); err != nil {
+			return nil, 0, 0, err
 		}
-		next := i+1 < len(nodes) && nodes[i+1].key != "" // digits run on: take only this pattern's
-		rest, err := p.node(n, in, next)
-		if err != nil {
-			return nil, 0, err
+		p.skipped = 0
+		p.skipSpaces()
+	}
+	if clock, err = p.clock(); err == nil {
+		days, err = p.days()
+	}
+	return p, days, clock, err
+}
+
+func beginsWithDigit(n dateNode) bool {
+	if n.key == "" {
+		return n.text != "" && isDigit(n.text[0])
+	}
+	return inputPatterns[n.key].width > 0 && n.key != "TZH"
+}
+
+// isSeparator reports whether c is a space or ASCII punctuation.
+func isSeparator(c byte) bool {
+	return c >= '\t' && c <= '\r' || c >= ' ' && c < 0x7f && !isDigit(c) && (c|0x20 < 'a' || c|0x20 > 'z')
+}
+
+func (p *dateParser) rest() string { return p.text[p.at:] }
+
+func (p *dateParser) skipSpaces() {
+	if !p.exact {
+		n := len(p.rest()) - len(strings.TrimLeft(p.rest(), spaces))
+		p.at += n
+		p.skipped += n
+	}
+}
+
+func (p *dateParser) skipCharacter() {
+	_, n := utf8.DecodeRuneInString(p.rest())
+	p.at += n
+}
+
+// literal skips the text that stands for a template's literal. The characters need not be the same.
+func (p *dateParser) literal(n dateNode) {
+	for i := 0; i < len(n.text) && p.rest() != ""; i++ {
+		switch c := n.text[i]; {
+		case !utf8.RuneStart(c):
+		case p.exact:
+			p.skipCharacter()
+		case !n.quoted && isSeparator(c) && isSeparator(p.rest()[0]):
+			p.at++
+		case !n.quoted && isSeparator(c), p.skipped > 0:
+			p.skipped--
+		default:
+			p.skipCharacter()
 		}
-		in = rest
 	}
-	days, err := p.days(s)
-	return p, days, err
 }
 
-func skipLiteral(in, text string) string {
-	if in == "" {
-		return in
-	}
-	if strings.HasPrefix(in, text) {
-		return in[len(text):]
-	}
-	if text != " " && !isWordByte(in[0]) {
-		return in[1:]
-	}
-	return in
-}
-
-// digitsOf reads a number: at most width digits where another pattern follows at once.
-func digitsOf(in string, width int, bounded bool) (int64, int, string, bool) {
-	i := 0
-	if i < len(in) && (in[i] == '-' || in[i] == '+') {
-		i++
-	}
-	start := i
-	for i < len(in) && in[i] >= '0' && in[i] <= '9' && (!bounded || i-start < width) {
-		i++
-	}
-	v, err := strconv.ParseInt(in[:i], 10, 64)
-	return v, i - start, in[i:], err == nil && i > start
-}
-
-var fieldWidths = map[string]int{"HH": 2, "HH12": 2, "HH24": 2, "MI": 2, "SS": 2, "MS": 3, "US": 6, "SSSS": 5, "SSSSS": 5, "MM": 2, "DD": 2,
-	"DDD": 3, "YYYY": 4, "YYY": 3, "YY": 2, "Y": 1, "CC": 2, "J": 7, "Q": 1, "D": 1, "ID": 1, "WW": 2, "IW": 2, "W": 1, "TZH": 2, "TZM": 2,
-	"FF1": 1, "FF2": 2, "FF3": 3, "FF4": 4, "FF5": 5, "FF6": 6}
-
-func (p *dateParser) node(n dateNode, in string, bounded bool) (string, error) {
-	if in == "" {
-		return in, nil // a shorter text leaves the rest at its default
+// pattern reads one pattern. fixed says that digits follow at once, so that it takes exactly its width.
+func (p *dateParser) pattern(n dateNode, fixed bool) error {
+	in := inputPatterns[n.key]
+	if in.convention != neutral {
+		if p.convention != neutral && p.convention != in.convention {
+			return errFormatValue("invalid combination of date conventions").
+				WithHint("Do not mix Gregorian and ISO week date conventions in a formatting template.")
+		}
+		p.convention = in.convention
 	}
 	switch n.key {
 	case "FX":
-		return in, nil
-	case "A.M.", "P.M.", "AM", "PM":
-		for _, w := range []string{"a.m.", "p.m.", "am", "pm"} {
-			if len(in) >= len(w) && strings.EqualFold(in[:len(w)], w) {
-				p.ampm, p.pm = true, w[0] == 'p'
-				return in[len(w):], nil
-			}
-		}
-		return "", errFormatValue("invalid value \"%s\" for \"%s\"", prefix(in, len(n.key)), n.spell).WithDetail("The given value did not match any of the allowed values for this field.")
-	case "A.D.", "B.C.", "AD", "BC":
-		for _, w := range []string{"a.d.", "b.c.", "ad", "bc"} {
-			if len(in) >= len(w) && strings.EqualFold(in[:len(w)], w) {
-				p.bc = w[0] == 'b'
-				return in[len(w):], nil
-			}
-		}
-		return "", errFormatValue("invalid value \"%s\" for \"%s\"", prefix(in, len(n.key)), n.spell).WithDetail("The given value did not match any of the allowed values for this field.")
-	case "MONTH", "MON":
-		names := monthNames
-		i, rest, ok := matchName(in, names, n.key == "MON")
-		if !ok {
-			return "", errFormatValue("invalid value \"%s\" for \"%s\"", prefix(in, len(n.key)), n.spell).WithDetail("The given value did not match any of the allowed values for this field.")
-		}
-		p.m = int64(i + 1)
-		return rest, nil
-	case "DAY", "DY":
-		_, rest, ok := matchName(in, dayNames, n.key == "DY")
-		if !ok {
-			return "", errFormatValue("invalid value \"%s\" for \"%s\"", prefix(in, len(n.key)), n.spell).WithDetail("The given value did not match any of the allowed values for this field.")
-		}
-		return rest, nil
-	case "TZ", "OF", "I", "IY", "IYY", "IYYY", "IDDD", "ID", "IW", "D", "WW", "W", "RM":
-		return "", pgerror.New(pgerrcode.FeatureNotSupported, "formatting field \"%s\" is not supported for input", n.spell)
-	case "Y,YYY":
-		var a, b int64
-		if k, err := fmt.Sscanf(in, "%d,%3d", &a, &b); err != nil || k != 2 {
-			return "", errFormatValue("invalid input string for \"Y,YYY\"")
-		}
-		p.y, p.yearDigits = a*1000+b, 4
-		rest := in[strings.IndexByte(in, ',')+1:]
-		for i := 0; i < 3 && rest != "" && rest[0] >= '0' && rest[0] <= '9'; i++ {
-			rest = rest[1:]
-		}
-		return rest, nil
+		p.exact = true
+		return nil
+	case "TZ", "OF":
+		return pgerror.New(pgerrcode.FeatureNotSupported, "formatting field \"%s\" is only supported in to_char", n.spell)
+	case "HH", "HH12", "AM", "PM", "A.M.", "P.M.":
+		p.clock12 = true
+	case "FF1", "FF2", "FF3", "FF4", "FF5", "FF6":
+		p.precision = int32(in.width)
+	case "TZH":
+		p.readZoneSign()
+	case "TZM":
+		p.zoneSign |= 1 // -1 stays
 	}
-	width := fieldWidths[n.key]
-	if strings.HasPrefix(n.key, "FF") {
-		// All digits count where another pattern does not follow at once; the result is rounded.
-		if p.precision = int32(width); !bounded {
-			width = 6
-		}
-		bounded = true
+	var v int64
+	var err error
+	if in.words != nil {
+		v, err = p.word(n, in)
+	} else {
+		v, err = p.number(n, in, fixed)
 	}
-	v, digits, rest, ok := digitsOf(in, width, bounded || n.key == "MS" || n.key == "US" || n.key == "TZH" || n.key == "TZM")
-	if !ok {
-		return "", errFormatValue("invalid value \"%s\" for \"%s\"", prefix(in, fieldWidths[n.key]), n.spell).WithDetail("Value must be an integer.")
+	if err != nil {
+		return err
 	}
-	p.set(n.key, v, digits, strings.HasPrefix(in, "-"))
-	if n.th != "" && len(rest) >= 2 {
-		rest = rest[2:]
+	if old := p.fields[in.field]; old != 0 && old != v && in.field != fieldIgnored {
+		return errFormatValue("conflicting values for \"%s\" field in formatting string", n.spell).
+			WithDetail("This value contradicts a previous setting for the same field type.")
 	}
-	return rest, nil
+	p.fields[in.field] = v
+	return nil
 }
 
-func (p *dateParser) set(key string, v int64, digits int, neg bool) {
-	scale := func(width int) int64 {
-		for i := digits; i < width; i++ {
-			v *= 10
-		}
-		return v
+func (p *dateParser) readZoneSign() {
+	p.zoneSign = 1
+	signed := p.rest() != "" && strings.IndexByte("+- ", p.rest()[0]) >= 0
+	if signed {
+		p.at++
 	}
-	switch key {
-	case "HH", "HH12":
-		p.h, p.h12 = v, true
-	case "HH24":
-		p.h = v
-	case "MI":
-		p.mi = v
-	case "SS":
-		p.s = v
-	case "MS":
-		p.us += scale(3) * 1000
-	case "US", "FF1", "FF2", "FF3", "FF4", "FF5", "FF6":
-		p.us += scale(6)
-	case "SSSS", "SSSSS":
-		p.ssss, p.haveSSSS = v, true
-	case "MM":
-		p.m = v
-	case "DD":
-		p.d = v
-	case "DDD":
-		p.doy = v
-	case "YYYY":
-		p.y, p.yearDigits = v, 4
-	case "YYY", "YY", "Y":
-		if digits < 4 && !neg { // the year nearest to 2020
-			switch {
-			case v < 70:
-				v += 2000
-			case v < 100:
-				v += 1900
-			case v < 520:
-				v += 2000
-			case v < 1000:
-				v += 1000
-			}
-		}
-		p.y, p.yearDigits = v, len(key)
-	case "CC":
-		p.cc = v
-	case "J":
-		p.julian = v
-	case "TZH":
-		p.haveTZ = true
-		p.offset += v * 3600
-	case "TZM":
-		p.haveTZ = true
-		if p.offset < 0 {
-			v = -v
-		}
-		p.offset += v * 60
+	// A minus may have been skipped as a separator.
+	if (signed || p.skipped > 0) && p.text[p.at-1] == '-' {
+		p.zoneSign = -1
 	}
+}
+
+func (p *dateParser) word(n dateNode, in inputPattern) (int64, error) {
+	found, length := 0, 0
+	for i, w := range in.words {
+		if n.key == "MON" || n.key == "DY" {
+			w = w[:3]
+		}
+		if len(w) > length && strings.EqualFold(prefix(p.rest(), len(w)), w) {
+			found, length = i, len(w)
+		}
+	}
+	if length == 0 {
+		shown := p.rest()
+		if end := strings.IndexAny(shown, spaces); end >= 0 {
+			shown = shown[:end]
+		}
+		return 0, errFormatValue("invalid value \"%s\" for \"%s\"", shown, n.spell).
+			WithDetail("The given value did not match any of the allowed values for this field.")
+	}
+	p.at += length
+	if in.field == fieldMonth || in.field == fieldWeekday {
+		found++
+	}
+	return int64(found), nil
+}
+
+// number reads a pattern's digits, and returns the value of its field.
+func (p *dateParser) number(n dateNode, in inputPattern, fixed bool) (v int64, err error) {
+	start := p.at
+	if n.key == "Y,YYY" {
+		v, err = p.yearWithComma()
+	} else {
+		v, err = p.integer(n, in.width, fixed)
+	}
+	length := p.at - start
+	if n.th != "" {
+		p.skipCharacter()
+		p.skipCharacter()
+	}
+	switch {
+	case in.field == fieldMilli:
+		v *= int64(math.Pow10(max(3-length, 0)))
+	case in.field == fieldMicro:
+		v *= int64(math.Pow10(max(6-length, 0)))
+	case n.key == "ID":
+		if v++; v > 7 {
+			v = 1
+		}
+	case in.field == fieldYear:
+		if p.yearDigits = in.width; in.width < 4 && length < 4 {
+			v = yearNear2020(v)
+		}
+	}
+	return v, err
+}
+
+func yearNear2020(v int64) int64 {
+	switch {
+	case v < 70, v >= 100 && v < 520:
+		return v + 2000
+	case v < 100:
+		return v + 1900
+	}
+	return v + 1000
+}
+
+// leadingInteger returns the sign and digits that s begins with, or nothing if there is no digit.
+func leadingInteger(s string) string {
+	start := 0
+	if s != "" && (s[0] == '-' || s[0] == '+') {
+		start++
+	}
+	end := start
+	for end < len(s) && isDigit(s[end]) {
+		end++
+	}
+	if end == start {
+		return ""
+	}
+	return s[:end]
+}
+
+func (p *dateParser) integer(n dateNode, width int, fixed bool) (int64, error) {
+	const hint = "If your source string is not fixed-width, try using the \"FM\" modifier."
+	in := strings.TrimLeft(p.rest(), spaces)
+	p.at = len(p.text) - len(in)
+	shown := strings.ToValidUTF8(prefix(in, width), "")
+	if fixed && len(in) < width {
+		return 0, errFormatValue("source string too short for \"%s\" formatting field", n.spell).
+			WithDetail("Field requires %d characters, but only %d remain.", width, len(in)).WithHint(hint)
+	}
+	if fixed {
+		in = in[:width]
+	}
+	digits := leadingInteger(in)
+	if digits == "" {
+		return 0, errFormatValue("invalid value \"%s\" for \"%s\"", shown, n.spell).WithDetail("Value must be an integer.")
+	}
+	if fixed && len(digits) < width {
+		return 0, errFormatValue("invalid value \"%s\" for \"%s\"", shown, n.spell).
+			WithDetail("Field requires %d characters, but only %d could be parsed.", width, len(digits)).WithHint(hint)
+	}
+	p.at += len(digits)
+	v, err := strconv.ParseInt(digits, 10, 32)
+	if err != nil {
+		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "value for \"%s\" in source string is out of range", n.spell).
+			WithDetail("Value must be in the range %d to %d.", math.MinInt32, math.MaxInt32)
+	}
+	return v, nil
+}
+
+func (p *dateParser) yearWithComma() (int64, error) {
+	high := leadingInteger(p.rest())
+	after, comma := strings.CutPrefix(p.rest()[len(high):], ",")
+	low := leadingInteger(prefix(after, 3))
+	thousands, errHigh := strconv.ParseInt(high, 10, 32)
+	years, errLow := strconv.ParseInt(low, 10, 32)
+	if !comma || errHigh != nil || errLow != nil {
+		return 0, errFormatValue("invalid input string for \"Y,YYY\"")
+	}
+	p.at += len(high) + 1 + len(low)
+	return thousands*1000 + years, nil
 }
 
 func prefix(s string, n int) string { return s[:min(n, len(s))] }
-
-func matchName(in string, names []string, short bool) (int, string, bool) {
-	for i, n := range names {
-		if !short && len(in) >= len(n) && strings.EqualFold(in[:len(n)], n) {
-			return i, in[len(n):], true
-		}
-		if short && len(in) >= 3 && strings.EqualFold(in[:3], n[:3]) {
-			return i, in[3:], true
-		}
-	}
-	return 0, "", false
-}
-
-// days settles the date, and checks the time of day.
-func (p *dateParser) days(s string) (int64, error) {
-	bad := func() (int64, error) {
-		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "date/time field value out of range: \"%s\"", s)
-	}
-	if p.haveSSSS {
-		p.h, p.mi, p.s = p.ssss/3600, p.ssss/60%60, p.ssss%60
-	}
-	if p.h12 {
-		if p.h < 1 || p.h > 12 {
-			return 0, pgerror.New(pgerrcode.InvalidDatetimeFormat, "hour \"%d\" is invalid for the 12-hour clock", p.h).
-				WithHint("Use the 24-hour clock, or give an hour between 1 and 12.")
-		}
-		if p.pm && p.h < 12 {
-			p.h += 12
-		} else if !p.pm && p.h == 12 {
-			p.h = 0
-		}
-	}
-	if p.h < 0 || p.h > 23 || p.mi < 0 || p.mi > 59 || p.s < 0 || p.s > 59 {
-		return bad()
-	}
-	if p.julian != 0 {
-		return p.julian - pgtime.EpochJulian, nil
-	}
-	y := p.year()
-	if p.doy != 0 {
-		if p.y == 0 && p.cc == 0 {
-			return 0, pgerror.New(pgerrcode.InvalidDatetimeFormat, "cannot calculate day of year without year information")
-		}
-		return pgtime.DaysFromCivil(y, 1, 1) + p.doy - 1, nil
-	}
-	m, d := max(p.m, 1), max(p.d, 1)
-	if p.m < 0 || m > 12 || p.d < 0 || d > pgtime.DaysInMonth(y, m) {
-		return bad()
-	}
-	return pgtime.DaysFromCivil(y, m, d), nil
-}
-
-// year combines year, century and BC as PostgreSQL does; the result counts 1 BC as 0.
-func (p *dateParser) year() int64 {
-	y, cc := p.y, p.cc
-	if p.bc {
-		cc = -cc
-	}
-	switch {
-	case y == 0 && cc == 0:
-		return 0
-	case y == 0 && cc > 0:
-		return (cc-1)*100 + 1
-	case y == 0:
-		return cc*100 + 1
-	case cc == 0 || p.yearDigits > 2: // a long year has its century
-		if p.bc {
-			y = -y
-		}
-		if y < 0 {
-			y++
-		}
-		return y
-	}
-	switch y %= 100; {
-	case y != 0 && cc > 0:
-		return y + (cc-1)*100
-	case y != 0:
-		return (cc+1)*100 - y + 1
-	case cc > 0:
-		return cc * 100
-	}
-	return cc*100 + 1
-}
-
-func isWordByte(c byte) bool {
-	return c == '_' || c >= '0' && c <= '9' || c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z'
-}

@@ -29,7 +29,7 @@ func Timestamp(t int64, template string, stop func() bool) (string, error) {
 // TimestampTZ is to_char of a finite timestamptz in a zone.
 func TimestampTZ(t int64, loc *time.Location, template string, stop func() bool) (string, error) {
 	c := clock{Civil: pgtime.CivilTimestampTZ(t, loc)}
-	c.zone, _ = pgtime.TimeFromTimestamp(t).In(loc).Zone()
+	c.zone, _ = pgtime.ZoneAt(t, loc)
 	c.days = pgtime.TimestampToDate(t + int64(c.Offset)*pgtime.MicrosPerSecond)
 	return c.format(template, stop)
 }

@@ -12,19 +12,30 @@ var dateKeywords = []string{
 
 // dateNode is a pattern with its modifiers, or literal text.
 type dateNode struct {
-	key   string // upper case; empty for text
-	spell string // as it was written
-	text  string
-	fm    bool
-	th    string // TH or th after it
+	key    string // upper case; empty for text
+	spell  string // as it was written
+	text   string
+	quoted bool // the text was in double quotes
+	fm     bool
+	th     string // TH or th after it
+}
+
+// spells reports whether s begins with a keyword, in upper or in lower case. Names may also be capitalized.
+func spells(s, key string) bool {
+	word := prefix(s, len(key))
+	if len(word) < len(key) || word[0]|0x20 != key[0]|0x20 {
+		return false
+	}
+	if key == "MONTH" || key == "MON" || key == "DAY" || key == "DY" {
+		if word == key[:1]+strings.ToLower(key[1:]) {
+			return true
+		}
+	}
+	return word == key || word == strings.ToLower(key)
 }
 
 func parseDateFormat(f string, stop func() bool) []dateNode {
 	var out []dateNode
-	upper := strings.ToUpper(f)
-	if len(upper) != len(f) {
-		upper = f // characters whose upper case is longer: no patterns among them
-	}
 	fm, tm := false, false
 outer:
 	for i := 0; i < len(f) && !stop(); {
@@ -39,24 +50,24 @@ outer:
 				text = append(text, f[j])
 				j++
 			}
-			out = append(out, dateNode{text: string(text)})
+			out = append(out, dateNode{text: string(text), quoted: true})
 			i = j + 1
 			continue
 		case f[i] == '\\' && i+1 < len(f) && f[i+1] == '"':
 			out = append(out, dateNode{text: `"`})
 			i += 2
 			continue
-		case strings.HasPrefix(upper[i:], "FM"):
+		case spells(f[i:], "FM"):
 			fm = true
 			i += 2
 			continue
-		case strings.HasPrefix(upper[i:], "TM"):
+		case spells(f[i:], "TM"):
 			tm = true
 			i += 2
 			continue
 		}
 		for _, k := range dateKeywords {
-			if !strings.HasPrefix(upper[i:], k) {
+			if !spells(f[i:], k) {
 				continue
 			}
 			n := dateNode{key: k, spell: f[i : i+len(k)], fm: fm}
@@ -65,7 +76,7 @@ outer:
 			}
 			i += len(k)
 			fm, tm = false, false
-			if strings.HasPrefix(upper[i:], "TH") && (f[i:i+2] == "TH" || f[i:i+2] == "th") {
+			if spells(f[i:], "TH") {
 				n.th = f[i : i+2]
 				i += 2
 			}
@@ -73,6 +84,7 @@ outer:
 			continue outer
 		}
 		out = append(out, dateNode{text: f[i : i+1]})
+		fm, tm = false, false
 		i++
 	}
 	return out

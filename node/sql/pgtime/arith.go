@@ -88,9 +88,10 @@ func TimestampPlus(ts int64, v Interval) (int64, error) {
 }
 
 func addDaysMicros(ts, days, us int64) (int64, error) {
-	d, ok := mulInt(days, MicrosPerDay)
+	// The days alone may overflow where their sum with an early timestamp does not.
+	d, ok := mulInt(floorDiv(ts, MicrosPerDay)+days, MicrosPerDay)
 	if ok {
-		ts, ok = addInt(ts, d)
+		ts, ok = addInt(TimeOfDay(ts), d)
 	}
 	if ok {
 		ts, ok = addInt(ts, us)
@@ -156,13 +157,14 @@ func ScaleInterval(v Interval, factor, div float64) (Interval, error) {
 	out.Months, out.Days = int32(m), int32(d)
 	monthDays := roundUS((m - float64(out.Months)) * 30)
 	secs := roundUS((d - float64(out.Days) + monthDays - math.Trunc(monthDays)) * 86400)
+	days := int64(out.Days) + int64(monthDays)
 	if math.Abs(secs) >= 86400 {
-		out.Days += int32(secs / 86400)
+		days += int64(secs / 86400)
 		secs -= math.Trunc(secs/86400) * 86400
 	}
-	out.Days += int32(monthDays)
+	out.Days = int32(days)
 	us := math.RoundToEven(scale(float64(v.Micros)) + secs*1e6)
-	if math.IsNaN(us) || us < math.MinInt64 || us >= -math.MinInt64 {
+	if int64(out.Days) != days || math.IsNaN(us) || us < math.MinInt64 || us >= -math.MinInt64 {
 		return out, errIntervalRange()
 	}
 	out.Micros = int64(us)

@@ -141,11 +141,7 @@ func (c Civil) Timestamp() (ts int64, ok bool) {
 
 // offsetAt is the zone's offset, in seconds east, at a timestamptz.
 func offsetAt(ts int64, loc *time.Location) int {
-	if loc == time.UTC || loc == nil {
-		return 0
-	}
-	sec := floorDiv(ts, MicrosPerSecond)
-	_, off := time.Unix(sec+EpochUnixSeconds, 0).In(loc).Zone()
+	_, off := ZoneAt(ts, loc)
 	return off
 }
 

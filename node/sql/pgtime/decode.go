@@ -1,6 +1,7 @@
 package pgtime
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"strconv"
@@ -305,7 +306,7 @@ func (d *dtDecoder) numberField(s string, ptype *int) (uint32, error) {
 			}
 			return tmask, err
 		}
-		return 0, errBadFormat
+		return d.labeled(unit, v, rest)
 	}
 	dot := strings.IndexByte(s, '.')
 	switch {
@@ -317,6 +318,40 @@ func (d *dtDecoder) numberField(s string, ptype *int) (uint32, error) {
 		return d.concatenated(s, d.mask)
 	}
 	return d.number(s, d.mask)
+}
+
+// labeled takes a number that follows its unit, as in y2001m02d04h05mm06s07.8.
+func (d *dtDecoder) labeled(unit int, v int64, frac string) (uint32, error) {
+	if unit == dtMonth && d.mask&bit(tcMonth) != 0 && d.mask&bit(tcHour) != 0 {
+		unit = dtMinute
+	}
+	if frac != "" && unit != dtSecond {
+		return 0, errBadFormat
+	}
+	switch unit {
+	case dtYear:
+		d.Year = v
+		return bit(tcYear), nil
+	case dtMonth:
+		d.Month = v
+		return bit(tcMonth), nil
+	case dtDay:
+		d.Day = v
+		return bit(tcDay), nil
+	case dtHour:
+		d.Hour = v
+		return bit(tcHour), nil
+	case dtMinute:
+		d.Minute = v
+		return bit(tcMinute), nil
+	case dtSecond:
+		var ok bool
+		if d.Micros, ok = fraction(cmp.Or(frac, ".")); ok {
+			d.Second = v
+			return maskAllSecs, nil
+		}
+	}
+	return 0, errBadFormat
 }
 
 // date reads a date whose parts are separated (DecodeDate).
@@ -418,16 +453,19 @@ func (d *dtDecoder) number(s string, fmask uint32) (uint32, error) {
 	}
 	day := func() (uint32, error) { d.Day = v; return bit(tcDay), nil }
 	month := func() (uint32, error) { d.Month = v; return bit(tcMonth), nil }
-	switch fmask & maskDate {
+	switch order := d.env.Style.order; fmask & maskDate {
 	case 0:
-		if len(s) >= 3 {
+		if len(s) >= 3 || order == orderYMD {
 			return year()
+		}
+		if order == orderDMY {
+			return day()
 		}
 		return month()
 	case bit(tcYear), bit(tcDay):
 		return month()
 	case bit(tcMonth):
-		if d.textMon && len(s) >= 3 {
+		if d.textMon && (len(s) >= 3 || order == orderYMD) {
 			return year()
 		}
 		return day()

@@ -3,6 +3,7 @@ package pgtime
 import (
 	"errors"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgerrcode"
@@ -12,12 +13,13 @@ import (
 
 type intervalDecoder struct {
 	Interval
-	years int64
-	err   error
+	years    int64
+	err      error
+	negative bool // the leading minus counts for all fields
 }
 
 // ParseInterval reads an interval in PostgreSQL's, SQL's or ISO 8601's format.
-func ParseInterval(s string, typmod int32) (Interval, error) {
+func ParseInterval(s string, typmod int32, style IntervalStyle) (Interval, error) {
 	rng := int32(intervalFullRange)
 	if typmod >= 0 {
 		rng = typmod >> 16 & intervalFullRange
@@ -26,6 +28,7 @@ func ParseInterval(s string, typmod int32) (Interval, error) {
 	fields, ok := splitDateTime(s)
 	err := errBadFormat
 	if ok {
+		d.negative = style == intervalStandard && onlyLeadingMinus(fields)
 		err = d.decode(fields, rng)
 	}
 	if errors.Is(err, errBadFormat) {
@@ -44,6 +47,11 @@ func ParseInterval(s string, typmod int32) (Interval, error) {
 	}
 	d.Months = int32(months)
 	return ApplyIntervalTypmod(d.Interval, typmod)
+}
+
+func onlyLeadingMinus(fields []dtField) bool {
+	signed := func(f dtField) bool { return f.text[0] == '-' || f.text[0] == '+' }
+	return len(fields) > 0 && fields[0].text[0] == '-' && !slices.ContainsFunc(fields[1:], signed)
 }
 
 func (d *intervalDecoder) addDays(v int64) {
@@ -69,7 +77,9 @@ func (d *intervalDecoder) addYears(v, unit int64) {
 		d.err = errFieldOverflow
 		return
 	}
-	d.years += v * unit
+	if d.years += v * unit; d.years != int64(int32(d.years)) {
+		d.err = errFieldOverflow
+	}
 }
 
 func (d *intervalDecoder) addMicros(v, unit int64) {
@@ -189,6 +199,9 @@ func (d *intervalDecoder) decode(fields []dtField, rng int32) error {
 			if err != nil {
 				return err
 			}
+			if d.negative {
+				us = -us
+			}
 			d.Micros = us // like PostgreSQL, a time sets; the mask forbids a second one
 			tmask, unit = maskTime, dtDay
 		case ftString, ftSpecial:
@@ -241,6 +254,9 @@ func (d *intervalDecoder) decode(fields []dtField, rng int32) error {
 		return errBadFormat
 	}
 	if before {
+		if min(int64(d.Months), int64(d.Days), d.years) == math.MinInt32 || d.Micros == math.MinInt64 {
+			return errFieldOverflow
+		}
 		d.Months, d.Days, d.Micros, d.years = -d.Months, -d.Days, -d.Micros, -d.years
 	}
 	return nil
@@ -280,6 +296,9 @@ func (d *intervalDecoder) value(s string, unit int) (mask uint32, next int, err 
 	case rest != "":
 		return 0, 0, errBadFormat
 	}
+	if d.negative {
+		v, f = min(v, -v), min(f, -f)
+	}
 	mask = d.add(unit, v, f)
 	if unit == dtHour { // "1 02:03" style: what comes before hours is days
 		return mask, dtDay, d.err
@@ -316,89 +335,4 @@ func decodeIntervalTime(s string, rng int32) (int64, error) {
 		return 0, errFieldOverflow
 	}
 	return total, nil
-}
-
-// decodeISOAlternative reads P0001-02-03T04:05:06; what is missing at the end is zero.
-func (d *intervalDecoder) decodeISOAlternative(s string) error {
-	date, clock, _ := strings.Cut(s, "T")
-	part := func(text string, sep string, units [3]int) error {
-		if text == "" {
-			return nil
-		}
-		for i, p := range strings.Split(text, sep) {
-			whole, frac, _ := strings.Cut(p, ".")
-			v, rest, over := strtol(whole)
-			f, ok := fractionPart("." + frac)
-			if i > 2 || whole == "" || rest != "" || over || !ok {
-				return errBadFormat
-			}
-			d.add(units[i], v, f)
-		}
-		return d.err
-	}
-	if err := part(date, "-", [3]int{dtYear, dtMonth, dtDay}); err != nil {
-		return err
-	}
-	return part(clock, ":", [3]int{dtHour, dtMinute, dtSecond})
-}
-
-// decodeISO reads P1Y2M3DT4H5M6.7S and P2W.
-func (d *intervalDecoder) decodeISO(s string) error {
-	s = strings.Trim(s, " \t\n\v\f\r")
-	if len(s) < 2 || s[0] != 'P' {
-		return errBadFormat
-	}
-	s = s[1:]
-	if isDigit(s[len(s)-1]) {
-		return d.decodeISOAlternative(s)
-	}
-	date, seen := true, false
-	for s != "" {
-		if s[0] == 'T' {
-			if !date {
-				return errBadFormat
-			}
-			date = false
-			s = s[1:]
-			continue
-		}
-		i := 0
-		for i < len(s) && (isDigit(s[i]) || s[i] == '-' || s[i] == '+' || s[i] == '.') {
-			i++
-		}
-		if i == 0 || i == len(s) {
-			return errBadFormat
-		}
-		neg := s[0] == '-'
-		whole, frac, _ := strings.Cut(strings.TrimPrefix(s[:i], "+"), ".")
-		v, rest, over := strtol(whole)
-		if over {
-			return errFieldOverflow
-		}
-		f, ok := fractionPart("." + frac)
-		if rest != "" && rest != "-" || !ok {
-			return errBadFormat
-		}
-		if neg {
-			f = -f
-		}
-		units := map[byte]int{'Y': dtYear, 'M': dtMonth, 'W': dtWeek, 'D': dtDay}
-		if !date {
-			units = map[byte]int{'H': dtHour, 'M': dtMinute, 'S': dtSecond}
-		}
-		unit, ok := units[s[i]]
-		if !ok {
-			return errBadFormat
-		}
-		d.add(unit, v, f)
-		if d.err != nil {
-			return d.err
-		}
-		s = s[i+1:]
-		seen = true
-	}
-	if !seen {
-		return errBadFormat
-	}
-	return nil
 }

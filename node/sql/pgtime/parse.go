@@ -14,6 +14,7 @@ import (
 type Env struct {
 	Location *time.Location // of text without a zone; nil is UTC
 	Now      time.Time      // what 'now' and 'today' mean; zero is time.Now()
+	Style    DateStyle      // its order decides what 01/02/03 means
 }
 
 func (e Env) location() *time.Location {
@@ -93,7 +94,7 @@ func parseTimestamp(s string, typmod int32, env Env, name string, tz bool) (int6
 	default:
 		var ok bool
 		ts, ok = d.Timestamp()
-		if !ok && !tz || !ok && (ts < minTimestamp-2*MicrosPerDay || ts > endTimestamp) {
+		if !ok && (!tz || ts == 0 || ts < minTimestamp-2*MicrosPerDay || ts > endTimestamp) {
 			return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "timestamp out of range: \"%s\"", s)
 		}
 		if tz {
@@ -212,7 +213,7 @@ func decodeTimeOnly(s string, env Env) (*dtDecoder, error) {
 	if err := d.run(rest); err != nil {
 		return nil, err
 	}
-	if d.dtype != dtDate || d.mask&maskTime != maskTime {
+	if date := d.mask & maskDate; d.dtype != dtDate || d.mask&maskTime != maskTime || date != 0 && date != maskDate {
 		return nil, errBadFormat
 	}
 	if !d.timeValid() {

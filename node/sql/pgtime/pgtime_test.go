@@ -29,7 +29,7 @@ func TestTimestampsReadBack(t *testing.T) {
 		require.NoError(t, err)
 		const step = 1234*MicrosPerDay + 5*MicrosPerHour + 678_901
 		for ts := minTimestamp + MicrosPerDay; ts < -minTimestamp; ts += step {
-			text := string(AppendTimestampTZ(nil, ts, z.Location))
+			text := string(DateStyle{}.AppendTimestampTZ(nil, ts, z.Location))
 			back, err := ParseTimestampTZ(text, -1, Env{})
 			require.NoError(t, err)
 			require.Equal(t, ts, back, text)
@@ -55,7 +55,7 @@ func TestClockChanges(t *testing.T) {
 		require.NoError(t, err)
 		ts, err = TimestampTZPlus(ts, c.add, z.Location)
 		require.NoError(t, err)
-		require.Equal(t, c.want, string(AppendTimestampTZ(nil, ts, z.Location)), "%s + %v", c.from, c.add)
+		require.Equal(t, c.want, string(DateStyle{}.AppendTimestampTZ(nil, ts, z.Location)), "%s + %v", c.from, c.add)
 	}
 }
 
@@ -63,12 +63,17 @@ func TestIntervalsReadBack(t *testing.T) {
 	for _, months := range []int32{0, 1, -1, 14, -14} {
 		for _, days := range []int32{0, 1, -45} {
 			for _, us := range []int64{0, 1, -1, 25*MicrosPerHour + 500_000, -61 * MicrosPerSecond} {
-				for _, iso := range []bool{false, true} {
+				for _, style := range []IntervalStyle{"", intervalISO, intervalVerbose, intervalStandard} {
 					v := Interval{Months: months, Days: days, Micros: us}
-					text := string(AppendInterval(nil, v, iso))
-					back, err := ParseInterval(text, -1)
+					text := string(style.Append(nil, v))
+					back, err := ParseInterval(text, -1, style)
 					require.NoError(t, err)
 					require.Equal(t, v, back, text)
+
+					stored := string(IntervalStyle("").Append(nil, v))
+					back, err = ParseInterval(stored, -1, style)
+					require.NoError(t, err)
+					require.Equal(t, v, back, "%s in style %s", stored, style)
 				}
 			}
 		}

@@ -3,11 +3,9 @@ package pgtime
 import (
 	"math"
 	"strconv"
-	"time"
 )
 
-// AppendTimestamp prints a timestamp without time zone in ISO style.
-func AppendTimestamp(dst []byte, ts int64) []byte {
+func appendISOTimestamp(dst []byte, ts int64) []byte {
 	switch ts {
 	case TimestampInfinity:
 		return append(dst, "infinity"...)
@@ -15,14 +13,6 @@ func AppendTimestamp(dst []byte, ts int64) []byte {
 		return append(dst, "-infinity"...)
 	}
 	return appendCivil(dst, CivilTimestamp(ts), false)
-}
-
-// AppendTimestampTZ prints a timestamptz in ISO style in a zone.
-func AppendTimestampTZ(dst []byte, ts int64, loc *time.Location) []byte {
-	if !TimestampFinite(ts) {
-		return AppendTimestamp(dst, ts)
-	}
-	return appendCivil(dst, CivilTimestampTZ(ts, loc), true)
 }
 
 func appendCivil(dst []byte, c Civil, tz bool) []byte {
@@ -98,8 +88,7 @@ func appendOffset(dst []byte, east int) []byte {
 	return dst
 }
 
-// AppendDate prints a date in ISO style.
-func AppendDate(dst []byte, days int64) []byte {
+func appendISODate(dst []byte, days int64) []byte {
 	switch days {
 	case int64(DateInfinity):
 		return append(dst, "infinity"...)
@@ -125,11 +114,7 @@ func AppendTimeTZ(dst []byte, v int64) []byte {
 	return appendOffset(AppendTime(dst, us), east)
 }
 
-// AppendInterval prints an interval in style postgres, or iso_8601.
-func AppendInterval(dst []byte, v Interval, iso bool) []byte {
-	if iso {
-		return appendIntervalISO(dst, v)
-	}
+func appendIntervalPostgres(dst []byte, v Interval) []byte {
 	zero, before := true, false
 	part := func(n int64, unit string) {
 		if n == 0 {

@@ -2,7 +2,7 @@ package pgtime
 
 // The parsing of dates, times and intervals below follows PostgreSQL's datetime.c (ParseDateTime,
 // DecodeDateTime, DecodeInterval and what they call) function by function, because clients
-// depend on what it takes and refuses. DateOrder is MDY, the default with DateStyle ISO.
+// depend on what it takes and refuses.
 
 // fieldType is what ParseDateTime makes of a piece of text.
 type fieldType uint8

@@ -139,3 +139,27 @@ func TruncInterval(unit string, v Interval) (Interval, error) {
 	}
 	return Interval{Months: m}, nil
 }
+
+// Bin is date_bin: the start of the stride that has ts, where one stride starts at origin.
+func Bin(stride Interval, ts, origin int64) (int64, error) {
+	switch {
+	case !TimestampFinite(ts):
+		return ts, nil
+	case !TimestampFinite(origin):
+		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "origin out of range")
+	case stride.Months != 0:
+		return 0, pgerror.New(pgerrcode.FeatureNotSupported, "timestamps cannot be binned into intervals containing months or years")
+	}
+	width, ok := mulInt(int64(stride.Days), MicrosPerDay)
+	if ok {
+		width, ok = addInt(width, stride.Micros)
+	}
+	if ok && width <= 0 {
+		return 0, pgerror.New(pgerrcode.DatetimeFieldOverflow, "stride must be greater than zero")
+	}
+	since, fits := addInt(ts, -origin)
+	if !ok || !fits {
+		return 0, errIntervalRange()
+	}
+	return addDaysMicros(ts, 0, -floorMod(since, width))
+}

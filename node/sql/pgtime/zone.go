@@ -2,6 +2,7 @@ package pgtime
 
 import (
 	_ "embed"
+	"errors"
 	"strconv"
 	"strings"
 	"sync"
@@ -137,7 +138,7 @@ func abbrevOffset(loc *time.Location, abbrev string, t time.Time) (int, bool) {
 }
 
 // LoadZone reads a zone as in AT TIME ZONE: an abbreviation, a full name (both in any case), or a
-// POSIX specification without daylight saving (UTC+3, <+03>-3: west is positive). CET is the
+// POSIX specification (UTC+3, <+03>-3: west is positive). CET is the
 // abbreviation, always an hour east; as a session's zone it is the zone with summer time.
 func LoadZone(name string) (Zone, error) {
 	if a, ok := zoneAbbrevs()[strings.ToLower(name)]; ok {
@@ -158,47 +159,6 @@ func LoadZone(name string) (Zone, error) {
 	return Zone{}, pgerror.New(pgerrcode.InvalidParameterValue, "time zone \"%s\" not recognized", name)
 }
 
-// posixZone reads NAME[+-]hh[:mm[:ss]], NAME letters or <...>; the sign counts west.
-func posixZone(s string) (*time.Location, bool) {
-	rest := s
-	if strings.HasPrefix(rest, "<") {
-		i := strings.IndexByte(rest, '>')
-		if i < 0 {
-			return nil, false
-		}
-		rest = rest[i+1:]
-	} else {
-		i := 0
-		for i < len(rest) && (rest[i]|0x20) >= 'a' && (rest[i]|0x20) <= 'z' {
-			i++
-		}
-		if i < 3 && i > 0 {
-			return nil, false
-		}
-		rest = rest[i:]
-	}
-	if rest == "" {
-		return nil, false
-	}
-	sign := -1
-	if rest[0] == '+' || rest[0] == '-' {
-		if rest[0] == '-' {
-			sign = 1
-		}
-		rest = rest[1:]
-	}
-	total, unit := 0, 3600
-	for i, part := range strings.Split(rest, ":") {
-		n, err := strconv.ParseUint(part, 10, 16)
-		if err != nil || i > 2 || n > 167 || i > 0 && n > 59 {
-			return nil, false
-		}
-		total += int(n) * unit
-		unit /= 60
-	}
-	return time.FixedZone(s, sign*total), true
-}
-
 // ParseZone is PostgreSQL's parse_sane_timezone. It is LoadZone, except that a number such as +2
 // or -03:30 counts east.
 func ParseZone(s string) (Zone, error) {
@@ -210,8 +170,11 @@ func ParseZone(s string) (Zone, error) {
 		return LoadZone(s)
 	}
 	off, err := decodeOffset(s)
+	if errors.Is(err, errTZRange) {
+		return Zone{}, pgerror.New(pgerrcode.InvalidParameterValue, "numeric time zone \"%s\" out of range", s)
+	}
 	if err != nil {
-		return Zone{}, dtError(err, "time zone", s)
+		return LoadZone(s)
 	}
 	return Zone{Location: time.FixedZone("", off)}, nil
 }

@@ -385,7 +385,7 @@ func finite(micros int64, what string) (hlc.Timestamp, error) {
 func (s *Session) textTime(now hlc.Timestamp, text string) (hlc.Timestamp, error) {
 	text = strings.TrimSpace(text)
 	if strings.HasPrefix(text, "-") || strings.HasPrefix(text, "+") {
-		iv, err := pgtime.ParseInterval(text, -1)
+		iv, err := pgtime.ParseInterval(text, -1, s.env.IntervalStyle)
 		if err != nil {
 			return now, err
 		}

@@ -29,7 +29,7 @@ type expressions struct {
 }
 
 // timeLiteral is a date or time in an expression's text. Read again, it would mean something else in a
-// session with another time zone, or later ('now').
+// session with another time zone or style, or later ('now').
 type timeLiteral struct {
 	at   int // in the planned text
 	text string
@@ -44,11 +44,11 @@ func (x *expressions) timeless(text string, position int) string {
 		if start < 0 || start >= len(text) || text[start] != '\'' {
 			continue
 		}
-		end := strings.IndexByte(text[start+1:], '\'')
+		end := strings.IndexByte(strings.ReplaceAll(text[start+1:], "''", "  "), '\'')
 		if end < 0 {
 			continue
 		}
-		text = text[:start+1] + l.text + text[start+1+end:]
+		text = text[:start+1] + strings.ReplaceAll(l.text, "'", "''") + text[start+1+end:]
 	}
 	return text
 }
@@ -112,8 +112,7 @@ func (x *expressions) plan(ctx context.Context, text string, params []types.OID)
 	x.times = x.times[:0]
 	pc := x.s.planContext(ctx)
 	pc.Literal = func(location int32, t types.OID, v types.Datum) {
-		switch t {
-		case types.OIDDate, types.OIDTime, types.OIDTimeTZ, types.OIDTimestamp, types.OIDTimestampTZ, types.OIDDateArray, types.OIDTimestampTZArray:
+		if types.HasTime(v) {
 			x.times = append(x.times, timeLiteral{int(location), types.Text(t, v, types.DefaultEnv())})
 		}
 	}

@@ -148,7 +148,7 @@ func (s *Session) mayChangeRole(name string) error {
 func (s *Session) setForRoutine(f *catalog.Function) error {
 	for _, entry := range f.Settings {
 		name, value, _ := strings.Cut(entry, "=")
-		v, err := normalize(name, value)
+		v, err := s.normalize(name, value)
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package session
 import (
 	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"sort"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/atolldb/atoll/node/sql/catalog"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -63,7 +65,7 @@ var ownSettings = []setting{
 		desc: "Time between checks that the client is still there while a statement runs; 0 is none."},
 	{name: "client_encoding", def: "UTF8", report: true, desc: "The client's encoding: UTF8."},
 	{name: "client_min_messages", def: "notice", desc: "Least severe notice that is sent."},
-	{name: "DateStyle", def: "ISO, MDY", report: true, desc: "Display format of dates: ISO."},
+	{name: "DateStyle", def: "ISO, MDY", report: true, desc: "Display format of dates, and the order of day, month and year."},
 	{name: "default_table_access_method", def: "heap", fixed: true, desc: "Accepted for pg_dump."},
 	{name: "default_text_search_config", def: "pg_catalog.english", desc: "Text search configuration of functions that name none."},
 	{name: "default_with_oids", kind: kindBool, def: "off", fixed: true, desc: "Accepted for old dumps; rows have no OIDs."},
@@ -78,7 +80,7 @@ var ownSettings = []setting{
 	{name: "idle_session_timeout", def: "0", desc: "Longest idle time outside a transaction; 0 is none."},
 	{name: "in_hot_standby", def: "off", internal: true, report: true, desc: "Every node takes writes."},
 	{name: "integer_datetimes", def: "on", internal: true, report: true, desc: "Timestamps are 64-bit integers."},
-	{name: "IntervalStyle", def: "postgres", only: []string{"postgres", "iso_8601"}, report: true, desc: "Display format of intervals."},
+	{name: "IntervalStyle", def: "postgres", only: []string{"postgres", "postgres_verbose", "sql_standard", "iso_8601"}, report: true, desc: "Display format of intervals."},
 	{name: "is_superuser", kind: kindBool, def: "off", internal: true, report: true, desc: "Whether the current user is a superuser."},
 	{name: "jit", def: "off", desc: "Accepted; there is no JIT compiler."},
 	{name: "lc_collate", def: "C", internal: true, desc: "Collation order."},
@@ -270,14 +272,21 @@ func (s *settings) integer(name string) int {
 
 func (s *settings) bool(name string) bool { return s.raw(name) == "on" }
 
+// customName matches identifiers that are separated by dots.
+var customName = regexp.MustCompile(`^[A-Za-z_[:^ascii:]][\w$[:^ascii:]]*(?:\.[A-Za-z_[:^ascii:]][\w$[:^ascii:]]*)+$`)
+
 // normalize checks a value and returns the form that is stored.
 func normalize(name, value string) (string, error) {
 	d, ok := settingIndex[strings.ToLower(name)]
 	if !ok {
-		if strings.Contains(name, ".") {
-			return value, nil
+		if !strings.Contains(name, ".") {
+			return "", unknownSetting(name)
 		}
-		return "", unknownSetting(name)
+		if !customName.MatchString(name) {
+			return "", pgerror.New(pgerrcode.InvalidName, "invalid configuration parameter name %q", name).
+				WithDetail("Custom parameter names must be two or more simple identifiers separated by dots.")
+		}
+		return value, nil
 	}
 	if d.internal {
 		return "", pgerror.New(pgerrcode.CantChangeRuntimeParam, "parameter %q cannot be changed", d.name)
@@ -328,34 +337,12 @@ func (d *setting) parseString(value string) (string, error) {
 	case "seed":
 		return "", pgerror.New(pgerrcode.FeatureNotSupported, "the seed of random() cannot be set")
 	case "DateStyle":
-		return parseDateStyle(value)
+		style, err := pgtime.DateStyle{}.With(value, pgtime.DateStyle{})
+		return style.String(), err
 	case "TimeZone":
 		return parseTimeZone(value)
 	}
 	return value, nil
-}
-
-func parseDateStyle(value string) (string, error) {
-	order := "MDY"
-	for _, part := range strings.Split(value, ",") {
-		switch strings.ToUpper(strings.TrimSpace(part)) {
-		case "ISO", "", "DEFAULT":
-		case "MDY", "US", "NONEURO", "NONEUROPEAN":
-			order = "MDY"
-		case "DMY", "EURO", "EUROPEAN":
-			order = "DMY"
-		case "YMD":
-			order = "YMD"
-		case "SQL", "POSTGRES", "GERMAN":
-			return "", pgerror.New(pgerrcode.FeatureNotSupported, "DateStyle %q is not supported", value).WithHint("Use ISO.")
-		default:
-			return "", pgerror.New(pgerrcode.InvalidParameterValue, "invalid value for parameter %q: %q", "DateStyle", value)
-		}
-	}
-	if order != "MDY" {
-		return "", pgerror.New(pgerrcode.FeatureNotSupported, "DateStyle order %q is not supported", order).WithHint("Write dates as yyyy-mm-dd.")
-	}
-	return "ISO, " + order, nil
 }
 
 // display prints a stored value: with the largest unit that fits.

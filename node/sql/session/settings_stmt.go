@@ -13,6 +13,7 @@ import (
 	"github.com/atolldb/atoll/node/sql/parser"
 	"github.com/atolldb/atoll/node/sql/parser/ast"
 	"github.com/atolldb/atoll/node/sql/pgerror"
+	"github.com/atolldb/atoll/node/sql/pgtime"
 	"github.com/atolldb/atoll/node/sql/types"
 )
 
@@ -258,7 +259,7 @@ func (s *Session) set(name, value string, local bool) error {
 	if err := s.maySet(name); err != nil {
 		return err
 	}
-	v, err := normalize(name, value)
+	v, err := s.normalize(name, value)
 	if err != nil {
 		return err
 	}
@@ -341,7 +342,7 @@ func (s *Session) applySettings() {
 	env.ExtraFloatDigits = s.vars.integer("extra_float_digits")
 	env.ByteaEscape = s.vars.raw("bytea_output") == "escape"
 	env.Names, env.Types = outputNames{s}, &outputTypes{s: s}
-	env.IntervalISO = s.vars.raw("IntervalStyle") == "iso_8601"
+	env.DateStyle, env.IntervalStyle = dateStyle(s.vars.raw("DateStyle")), pgtime.IntervalStyle(s.vars.raw("IntervalStyle"))
 	s.env = &env // values on their way keep the one they started with
 	id, name, superuser := currentRole(s.vars.raw("session_authorization"))
 	s.sessionID = id

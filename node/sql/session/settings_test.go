@@ -64,7 +64,7 @@ func TestNormalizeRefuses(t *testing.T) {
 		{"work_mem", "1kB", "22023"},
 		{"default_transaction_isolation", "chaos", "22023"},
 		{"client_encoding", "LATIN1", "0A000"},
-		{"DateStyle", "German", "0A000"},
+		{"DateStyle", "German, ISO", "22023"},
 		{"TimeZone", "Mars/Olympus", "22023"},
 		{"TimeZone", "200", "22023"},
 		{"TimeZone", "NaN", "22023"},
@@ -75,7 +75,7 @@ func TestNormalizeRefuses(t *testing.T) {
 		{"array_nulls", "off", "0A000"},
 		{"transform_null_equals", "on", "0A000"},
 		{"quote_all_identifiers", "on", "0A000"},
-		{"IntervalStyle", "sql_standard", "0A000"},
+		{"IntervalStyle", "sql", "22023"},
 		{"lc_time", "de_DE.UTF-8", "0A000"},
 		{"seed", "0.5", "0A000"},
 	} {

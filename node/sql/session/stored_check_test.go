@@ -26,7 +26,7 @@ func TestChangeStoredSettings(t *testing.T) {
 		{"SET nonsense = 2", "42704", ""},
 		{`SET "lock_timeout=a.b" = 2`, "42704", ""},
 		{"SET log_statement = 'some'", "22023", ""},
-		{"SET DateStyle = German", "0A000", ""},
+		{"SET array_nulls = off", "0A000", ""},
 		{"SET TIME ZONE INTERVAL '2 hours'", "0A000", ""},
 	} {
 		_, err := change(c.clause)

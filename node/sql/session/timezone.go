@@ -32,7 +32,7 @@ func intervalSetting(n *ast.TypeCast) (string, error) {
 }
 
 // parseTimeZone accepts a zone's name, an offset east of UTC in hours or as an interval, or a POSIX
-// string with one offset.
+// specification.
 func parseTimeZone(value string) (string, error) {
 	invalid := pgerror.New(pgerrcode.InvalidParameterValue, "invalid value for parameter %q: %q", "TimeZone", value)
 	if hours, err := strconv.ParseFloat(value, 64); err == nil {
@@ -46,7 +46,7 @@ func parseTimeZone(value string) (string, error) {
 		if len(text) < 2 || text[0] != '\'' || text[len(text)-1] != '\'' {
 			return "", invalid
 		}
-		v, err := pgtime.ParseInterval(text[1:len(text)-1], -1)
+		v, err := pgtime.ParseInterval(text[1:len(text)-1], -1, "")
 		switch limit := maxZoneOffset.Microseconds(); {
 		case err != nil:
 			return "", err
@@ -64,6 +64,9 @@ func parseTimeZone(value string) (string, error) {
 	}
 	if strings.EqualFold(value, "default") || strings.EqualFold(value, "local") {
 		return "UTC", nil
+	}
+	if _, proper, ok := pgtime.SessionZone(value); ok {
+		return proper, nil
 	}
 	return value, nil
 }
@@ -91,45 +94,26 @@ func zone(value string) (*time.Location, error) {
 		value = offsetZone(int(h * 3600))
 	}
 	switch strings.ToLower(value) {
-	case "utc", "gmt", "z", "zulu", "default", "local", "posix/utc", "etc/utc":
+	case "utc", "z", "zulu", "default", "local", "posix/utc", "etc/utc":
 		return time.UTC, nil
 	}
-	if l := posixZone(value); l != nil {
+	if l, _, ok := pgtime.SessionZone(value); ok {
 		return l, nil
 	}
 	return time.LoadLocation(value)
 }
 
-// posixZone reads a POSIX string without summer time, UTC+3 or <+02>-02, or returns nil.
-func posixZone(value string) *time.Location {
-	var name, offset string
-	if strings.HasPrefix(value, "<") {
-		var ok bool
-		if name, offset, ok = strings.Cut(value[1:], ">"); !ok {
-			return nil
-		}
-	} else {
-		end := strings.IndexFunc(value, func(r rune) bool { return (r < 'A' || r > 'Z') && (r < 'a' || r > 'z') })
-		if end < 3 {
-			return nil
-		}
-		name, offset = value[:end], value[end:]
+// dateStyle returns the style that a checked value of DateStyle means.
+func dateStyle(value string) pgtime.DateStyle {
+	style, _ := pgtime.DateStyle{}.With(value, pgtime.DateStyle{})
+	return style
+}
+
+// normalize is the function normalize for a running session, whose DateStyle keeps the part that value leaves out.
+func (s *Session) normalize(name, value string) (string, error) {
+	if !strings.EqualFold(name, "DateStyle") {
+		return normalize(name, value)
 	}
-	sign := -1 // POSIX counts westwards
-	switch {
-	case strings.HasPrefix(offset, "-"):
-		sign, offset = 1, offset[1:]
-	case strings.HasPrefix(offset, "+"):
-		offset = offset[1:]
-	}
-	seconds, unit := 0, 3600
-	for i, part := range strings.Split(offset, ":") {
-		n, err := strconv.ParseUint(part, 10, 8)
-		if err != nil || i > 2 || i > 0 && n > 59 || i == 0 && n >= uint64(maxZoneOffset.Hours()) {
-			return nil
-		}
-		seconds += int(n) * unit
-		unit /= 60
-	}
-	return time.FixedZone(name, sign*seconds)
+	style, err := dateStyle(s.vars.raw(name)).With(value, dateStyle(s.defaultOf(name)))
+	return style.String(), err
 }

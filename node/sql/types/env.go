@@ -1,6 +1,7 @@
 package types
 
 import (
+	"slices"
 	"time"
 
 	"github.com/atolldb/atoll/node/sql/pgtime"
@@ -13,9 +14,10 @@ type Env struct {
 	Now              time.Time      // start of the transaction: 'now' and 'today' mean it. Zero: time.Now()
 	ExtraFloatDigits int            // extra_float_digits; above 0 means shortest-exact
 	ByteaEscape      bool           // bytea_output = escape
-	IntervalISO      bool           // IntervalStyle = iso_8601; otherwise postgres
-	Names            NameResolver   // for regclass and its like; nil prints and reads digits only
-	Types            Catalog        // the user-defined types; nil prints and reads enum values in their pinned form only
+	DateStyle        pgtime.DateStyle
+	IntervalStyle    pgtime.IntervalStyle
+	Names            NameResolver // for regclass and its like; nil prints and reads digits only
+	Types            Catalog      // the user-defined types; nil prints and reads enum values in their pinned form only
 	// Stop is asked now and then while a long array or JSON text is read, or a long array is printed. After
 	// true, reading fails with ErrStopped. Printing leaves the rest out, and the caller drops the text.
 	Stop func() bool
@@ -50,5 +52,19 @@ func (e *Env) orDefault() *Env {
 // Time returns the settings that reading dates and times depends on.
 func (e *Env) Time() pgtime.Env {
 	e = e.orDefault()
-	return pgtime.Env{Location: e.Location, Now: e.Now}
+	return pgtime.Env{Location: e.Location, Now: e.Now, Style: e.DateStyle}
+}
+
+// HasTime reports whether a value is or holds a date, a time or an interval. What the text of such a
+// value means can depend on TimeZone, DateStyle, IntervalStyle and the clock.
+func HasTime(d Datum) bool {
+	switch d.kind {
+	case KindTimestamp, KindDate, KindTime, KindInterval:
+		return true
+	case KindArray:
+		return slices.ContainsFunc(d.Array().Values, HasTime)
+	case KindRecord:
+		return slices.ContainsFunc(d.Record().Values, HasTime)
+	}
+	return false
 }

@@ -37,11 +37,11 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 		return AppendFloat(dst, d.Float(), bits, env.orDefault().ExtraFloatDigits)
 	case KindTimestamp:
 		if oid == OIDTimestampTZ {
-			return pgtime.AppendTimestampTZ(dst, d.Int(), env.orDefault().Location)
+			return env.orDefault().DateStyle.AppendTimestampTZ(dst, d.Int(), env.orDefault().Location)
 		}
-		return pgtime.AppendTimestamp(dst, d.Int())
+		return env.orDefault().DateStyle.AppendTimestamp(dst, d.Int())
 	case KindDate:
-		return pgtime.AppendDate(dst, d.Int())
+		return env.orDefault().DateStyle.AppendDate(dst, d.Int())
 	case KindTime:
 		if oid == OIDTimeTZ {
 			return pgtime.AppendTimeTZ(dst, d.Int())
@@ -71,7 +71,7 @@ func AppendText(dst []byte, oid OID, d Datum, env *Env) []byte {
 	case KindNumeric:
 		return pgnumeric.Append(dst, d.Numeric())
 	case KindInterval:
-		return pgtime.AppendInterval(dst, d.Interval(), env.orDefault().IntervalISO)
+		return env.orDefault().IntervalStyle.Append(dst, d.Interval())
 	case KindArray:
 		if oid == OIDInt2Vector || oid == OIDOIDVector {
 			return appendVector(dst, d.Array())
@@ -154,7 +154,7 @@ func ParseText(oid OID, typmod int32, s string, env *Env) (Datum, error) {
 		v, err := pgtime.ParseTimeTZ(s, typmod, env.Time())
 		return NewTime(v), err
 	case OIDInterval:
-		v, err := pgtime.ParseInterval(s, typmod)
+		v, err := pgtime.ParseInterval(s, typmod, env.orDefault().IntervalStyle)
 		if err != nil {
 			return Null, err
 		}

@@ -43,14 +43,17 @@ func (b *Binder) uses(id catalog.ID, loc int32) {
 	u.names[loc] = id
 }
 
-// usesValue notes a constant of a user-defined type, whose labels may be renamed.
+// usesValue notes a constant of a user-defined type, whose labels may be renamed, and one with a time,
+// which other sessions would read differently.
 func (b *Binder) usesValue(t types.OID, v types.Datum, loc int32) {
 	u := b.opts.Uses
-	if u == nil || b.st != b.own || !t.IsUser() {
+	if u == nil || b.st != b.own || !t.IsUser() && !types.HasTime(v) {
 		return
 	}
-	b.uses(catalog.ID(t.Descriptor()), -1)
-	if text := types.Text(t, v, nil); loc >= 0 && strings.Contains(text, types.PinnedValuePrefix) {
+	if t.IsUser() {
+		b.uses(catalog.ID(t.Descriptor()), -1)
+	}
+	if text := types.Text(t, v, nil); loc >= 0 && (types.HasTime(v) || strings.Contains(text, types.PinnedValuePrefix)) {
 		if u.values == nil {
 			u.values = map[int32]string{}
 		}

@@ -156,12 +156,12 @@ func (d *viewDefinition) rewriteConstant(n *ast.Node) {
 	if text := types.Text(value.Typ, value.Val, nil); value.Typ.IsUser() && strings.Contains(text, types.PinnedValuePrefix) {
 		c.GetSval().Sval = text
 	}
-	switch value.Typ {
-	case types.OIDRegClass:
+	switch {
+	case value.Typ == types.OIDRegClass:
 		c.GetSval().Sval, c.Location = strconv.FormatInt(value.Val.Int(), 10), -1
 		n.Node = &ast.Node_TypeCast{TypeCast: &ast.TypeCast{Arg: &ast.Node{Node: &ast.Node_AConst{AConst: c}},
 			TypeName: &ast.TypeName{Names: ast.Strings("regclass"), Typemod: -1, Location: -1}}}
-	case types.OIDDate, types.OIDTime, types.OIDTimeTZ, types.OIDTimestamp, types.OIDTimestampTZ, types.OIDDateArray, types.OIDTimestampTZArray:
+	case types.HasTime(value.Val):
 		c.GetSval().Sval = types.Text(value.Typ, value.Val, types.DefaultEnv())
 	}
 }
