@@ -1,6 +1,7 @@
 package constraint
 
 import (
+	"cmp"
 	"context"
 	"maps"
 
@@ -12,8 +13,10 @@ import (
 // since. They must run again, because the rollback releases their locks.
 type Deferred struct {
 	events queue
-	done   position // the events before it were checked
-	modes  modes
+	done   position // the events before it were checked, or a running Check has taken them
+	// taken is the first event of the outermost running Check; nil if none runs.
+	taken *position
+	modes modes
 }
 
 // modes is immutable.
@@ -62,12 +65,20 @@ func (d *Deferred) Close() {
 // Pending reports whether checks are waiting. d may be nil.
 func (d *Deferred) Pending() bool { return d != nil && d.done.before(d.events.end()) }
 
+// AddedSince reports whether checks were queued after a savepoint. d may be nil.
+func (d *Deferred) AddedSince(sp Savepoint) bool {
+	if sp.of != d {
+		sp = Savepoint{}
+	}
+	return d != nil && sp.end.before(d.events.end())
+}
+
 // PendingOn reports whether checks of a table's changes are waiting. d may be nil.
 func (d *Deferred) PendingOn(ctx context.Context, table catalog.ID) (found bool, err error) {
 	if d == nil {
 		return false, nil
 	}
-	for at, end := d.done, d.events.end(); !found && at.before(end) && ctx.Err() == nil; {
+	for at, end := *cmp.Or(d.taken, &d.done), d.events.end(); !found && at.before(end) && ctx.Err() == nil; {
 		events, err := d.events.read(&at, end)
 		if err != nil {
 			return false, err
@@ -114,11 +125,17 @@ func (d *Deferred) add(events []event) error {
 	return nil
 }
 
-// Check runs the waiting checks of the constraints that are not deferred now. The others join the queue again.
-func (d *Deferred) Check(ctx context.Context, env Env) error {
-	s := &Statement{env: env, deferred: d} // its own queue stays empty: actions are never deferred
-	end := d.events.end()
-	for at := d.done; at.before(end); {
+// Check runs the waiting checks: all of them, or those of the constraints that are not deferred now. The others join the
+// queue again, as does what the statements of triggers defer. After an error the caller must roll back.
+func (d *Deferred) Check(ctx context.Context, env Env, all bool) error {
+	s := &Statement{env: env, deferred: d, due: all} // its own queue stays empty: actions are never deferred
+	from, end := d.done, d.events.end()
+	d.done = end // SET CONSTRAINTS in a trigger must not run these events again
+	if d.taken == nil {
+		d.taken = &from
+		defer func() { d.taken = nil }()
+	}
+	for at := from; at.before(end); {
 		events, err := d.events.read(&at, end)
 		if err != nil {
 			return err
@@ -127,6 +144,5 @@ func (d *Deferred) Check(ctx context.Context, env Env) error {
 			return err
 		}
 	}
-	d.done = end
 	return nil
 }

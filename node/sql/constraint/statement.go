@@ -51,6 +51,7 @@ type Statement struct {
 	events   queue
 	values   []types.Datum
 	after    afterTriggers
+	due      bool // the commit runs the events, so none is deferred again
 	// Replica switches foreign keys off, as session_replication_role does.
 	Replica bool
 }
@@ -204,7 +205,7 @@ func (s *Statement) apply(ctx context.Context, batch []event) (failed bool, err 
 	}
 	c := t.ConstraintByID(g.constraint)
 	action := g.kind.action(c)
-	if action == catalog.NoAction && s.deferred.defers(c) {
+	if action == catalog.NoAction && s.defers(c) {
 		return false, s.deferred.add(batch)
 	}
 	if g.kind == keyWritten {
@@ -229,6 +230,8 @@ func (s *Statement) apply(ctx context.Context, batch []event) (failed bool, err 
 	}
 	return !ok, err
 }
+
+func (s *Statement) defers(c *catalog.Constraint) bool { return !s.due && s.deferred.defers(c) }
 
 // columnPosition returns where a column is in t.Columns.
 func columnPosition(t *catalog.Table, id catalog.ColumnID) int {

@@ -160,7 +160,7 @@ func (s *Statement) fire(ctx context.Context, e *event) error {
 	}
 	f := &Firing{Table: t, Trigger: t.TriggerByID(e.constraint), Event: catalog.TriggerType(e.values[0].Int())}
 	switch tr := f.Trigger; {
-	case tr.Constraint != 0 && s.deferred.defers(t.ConstraintByID(tr.Constraint)):
+	case tr.Constraint != 0 && s.defers(t.ConstraintByID(tr.Constraint)):
 		return s.deferred.events.add(e)
 	case tr.Type&catalog.TriggerRow == 0:
 		if s.after.waiting[target{tr.ID, f.Event}]--; s.after.waiting[target{tr.ID, f.Event}] > 0 {

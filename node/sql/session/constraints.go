@@ -63,22 +63,28 @@ func (actionChecks) Finish(context.Context) error { return nil }
 // Close implements exec.Checks.
 func (actionChecks) Close() {}
 
-// checkDeferred runs the checks that wait for the commit.
-func (s *Session) checkDeferred(ctx context.Context) error {
-	if !s.tx.deferred.Pending() {
-		return nil
+// finishDeferred runs the checks and triggers that wait for the commit, and the rest of the cursors WITH HOLD.
+// Triggers and the functions of a cursor may write, and so add to both. It returns only when nothing waits.
+func (s *Session) finishDeferred(ctx context.Context) error {
+	for {
+		for s.tx.deferred.Pending() {
+			if err := s.checkDeferred(ctx, true); err != nil {
+				return err
+			}
+		}
+		if err := s.holdCursors(ctx); err != nil || !s.tx.deferred.Pending() {
+			return err
+		}
 	}
-	s.tx.deferred.SetAll(false)
-	return s.checkUndeferred(ctx)
 }
 
-// checkUndeferred runs the waiting checks of the constraints that are no longer deferred.
-func (s *Session) checkUndeferred(ctx context.Context) error {
+// checkDeferred runs the waiting checks: all of them, or those of the constraints that are no longer deferred.
+func (s *Session) checkDeferred(ctx context.Context, all bool) error {
 	return s.within(ctx, false, func() error {
 		if err := s.loadRole(ctx); err != nil {
 			return err
 		}
-		return s.tx.deferred.Check(ctx, s.constraintEnv(ctx))
+		return s.tx.deferred.Check(ctx, s.constraintEnv(ctx), all)
 	})
 }
 
@@ -189,7 +195,7 @@ func (s *Session) setConstraints(ctx context.Context, n *ast.ConstraintsSetStmt)
 	if n.Deferred || !d.Pending() {
 		return nil
 	}
-	return s.checkUndeferred(ctx)
+	return s.checkDeferred(ctx, false)
 }
 
 // constraintsNamed returns the constraints of a name in the first schema that has any.

@@ -184,10 +184,7 @@ func (s *Session) tryCommit(ctx context.Context) error {
 		s.kvTxn()
 	}
 	if s.tx.kv != nil {
-		if err := s.checkDeferred(ctx); err != nil {
-			return err
-		}
-		if err := s.holdCursors(ctx); err != nil {
+		if err := s.finishDeferred(ctx); err != nil {
 			return err
 		}
 		if err := s.onCommit(ctx); err != nil {
