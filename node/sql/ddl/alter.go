@@ -370,14 +370,15 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 		return err
 	}
 	c := t.ColumnByID(id)
+	calls, err := x.callsRoutine(ctx, c.Default)
+	if err != nil {
+		return err
+	}
 	switch {
-	case c.Identity != catalog.NoIdentity || n.serial != 0:
+	case c.Identity != catalog.NoIdentity || n.serial != 0, calls: // a trial would repeat a routine's effects
 		a.perRow[id] = true
 	case c.Type.Domain != 0 || c.Default != "" && c.Type.OID.Element().IsComposite():
 		a.perRow[id] = true // Column.Missing is read without a catalog, and a domain checks every row
-		if c.NotNull {
-			a.notNull = append(a.notNull, id)
-		}
 	case c.Default != "":
 		// On a copy: what the binder remembers for a table must not outlive this state of it.
 		v, constant, err := x.Exprs.EvalDefault(ctx, t.Clone(), c)
@@ -394,6 +395,9 @@ func (a *alteration) addColumn(ctx context.Context, cmd *ast.AlterTableCmd) erro
 			a.notNull = append(a.notNull, id)
 		}
 	case c.NotNull:
+		a.notNull = append(a.notNull, id)
+	}
+	if a.perRow[id] && c.NotNull {
 		a.notNull = append(a.notNull, id)
 	}
 	if a.perRow[id] || c.Generated != "" {

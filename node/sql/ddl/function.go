@@ -255,3 +255,13 @@ func (x *Executor) refuseIndexed(ctx context.Context, f, to *catalog.Function) e
 	}
 	return nil
 }
+
+// callsRoutine reports whether a stored expression calls a user's function.
+func (x *Executor) callsRoutine(ctx context.Context, text string) (bool, error) {
+	for _, id := range catalog.UsedObjects(text) {
+		if f, err := x.Session.Catalog().Function(ctx, id); f != nil || err != nil {
+			return f != nil, err
+		}
+	}
+	return false, nil
+}
