@@ -179,7 +179,8 @@ func (x *expressions) rowPlan(ctx context.Context, text string, table *catalog.T
 }
 
 // EvalDefault implements ddl.ExprBinder.
-func (x *expressions) EvalDefault(ctx context.Context, _ *catalog.Table, column *catalog.Column) (types.Datum, bool, error) {
+func (x *expressions) EvalDefault(ctx context.Context, table *catalog.Table, column *catalog.Column) (types.Datum, bool, error) {
+	defer x.s.guards(guard{table: table})()
 	text := column.Default
 	if column.Identity != catalog.NoIdentity {
 		text = "nextval(" + catalog.RelationText(column.Sequence) + ")"
@@ -226,11 +227,12 @@ func (x *expressions) EvalCheck(ctx context.Context, table *catalog.Table, check
 		}
 		x.checks[key] = p
 	}
-	v, err := x.value(ctx, p, row)
+	v, err := x.value(ctx, table, p, row)
 	return v.IsNull() || v.Bool(), err
 }
 
-func (x *expressions) value(ctx context.Context, p *prepared, row []types.Datum) (types.Datum, error) {
+func (x *expressions) value(ctx context.Context, table *catalog.Table, p *prepared, row []types.Datum) (types.Datum, error) {
+	defer x.s.guards(guard{table: table})()
 	var sink oneValue
 	_, err := x.s.runPlanned(ctx, p, row, &sink)
 	return sink.v, err
@@ -254,7 +256,7 @@ func (x *expressions) BindUsing(ctx context.Context, e *ast.Node, table *catalog
 	if err != nil {
 		return nil, err
 	}
-	convert := func(row []types.Datum) (types.Datum, error) { return x.value(ctx, p, row) }
+	convert := func(row []types.Datum) (types.Datum, error) { return x.value(ctx, table, p, row) }
 	if to.Mod < 0 || !cutsValues(to.OID) {
 		return convert, nil
 	}
@@ -264,7 +266,7 @@ func (x *expressions) BindUsing(ctx context.Context, e *ast.Node, table *catalog
 		return nil, err
 	}
 	return func(row []types.Datum) (types.Datum, error) {
-		v, err := x.value(ctx, uncut, row)
+		v, err := x.value(ctx, table, uncut, row)
 		if err == nil {
 			v, err = types.ApplyTypmod(to.OID, to.Mod, false, v)
 		}

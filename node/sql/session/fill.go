@@ -144,12 +144,20 @@ func (s *Session) refresh(ctx context.Context, st *parser.Statement, n *ast.Refr
 }
 
 // populate fills a materialized view. Its query runs as the owner, so that no function in it gets the caller's rights.
-func (s *Session) populate(ctx context.Context, t *catalog.Table) (int64, error) {
+func (s *Session) populate(ctx context.Context, t *catalog.Table) (rows int64, err error) {
+	defer s.guards(guard{table: t, restricted: true})()
+	err = s.asOwner(ctx, func() (err error) {
+		rows, err = s.fillMaterialized(ctx, t)
+		return err
+	})
+	return rows, err
+}
+
+func (s *Session) fillMaterialized(ctx context.Context, t *catalog.Table) (int64, error) {
 	sts, err := parser.Parse(t.Materialized.Query)
 	if err != nil {
 		return 0, err
 	}
-	defer s.asRole(t.Owner)()
 	p := &prepared{s: s, st: sts[0], final: true, nested: true}
 	pc := s.planContext(ctx)
 	pc.Stored = true
@@ -176,6 +184,7 @@ func (s *Session) fill(ctx context.Context, t *catalog.Table, p *prepared, args 
 	defer ex.close()
 	defer s.catalogView().Running(nil)()
 	defer s.nest.runs(ex.plan)()
+	defer s.nest.runs(writing(t))()
 	var rows [][]types.Datum
 	for {
 		b, err := ex.rows.Next(ctx, 0)

@@ -40,6 +40,7 @@ type nesting struct {
 	// triggers counts the triggers that run. firing is the one whose own statements run; nil within a function.
 	triggers int
 	firing   *constraint.Firing
+	guard    guard
 	// stepped says that a statement with a snapshot of its own has run within the client's.
 	stepped bool
 	// gaveUp says that a statement has used up its retries. Those around it must not multiply them.
@@ -302,6 +303,9 @@ func (s *Session) runNestedPlan(ctx context.Context, p *prepared, r *nestedRun) 
 }
 
 func (s *Session) runNestedCommand(ctx context.Context, p *prepared, r *nestedRun) (string, error) {
+	if err := s.nest.guard.refuseCommand(p); err != nil {
+		return "", err
+	}
 	switch n := p.st.Node; {
 	case n.GetDeclareCursorStmt() != nil, n.GetSelectStmt() != nil,
 		n.GetCreateTableAsStmt().GetObjtype() == ast.ObjectType_OBJECT_TABLE:

@@ -119,6 +119,9 @@ func nonVolatile(f *catalog.Function) bool { return f.Volatility != 'v' }
 
 // asRoutine runs a routine's body with its owner's rights if it is SECURITY DEFINER, and with its SET clauses.
 func (s *Session) asRoutine(ctx context.Context, f *catalog.Function, run func() error) error {
+	if g := s.nest.guard; g.restricted && !g.entered {
+		return s.asOwner(ctx, func() error { return s.asRoutine(ctx, f, run) })
+	}
 	firing := s.nest.firing
 	s.nest.firing = nil
 	defer func() { s.nest.firing = firing }()
@@ -139,6 +142,9 @@ func (s *Session) asRoutine(ctx context.Context, f *catalog.Function, run func()
 
 // mayChangeRole refuses SET ROLE and its like while the session acts for an owner.
 func (s *Session) mayChangeRole(name string) error {
+	if s.nest.guard.entered && isIdentity(name) {
+		return errRestricted(fmt.Sprintf("set parameter %q", strings.ToLower(name)))
+	}
 	if s.acting && isIdentity(name) {
 		return pgerror.New(pgerrcode.InsufficientPrivilege, "cannot set parameter %q within security-definer function", strings.ToLower(name))
 	}

@@ -219,6 +219,9 @@ func (s *Session) open(ctx context.Context, p *prepared, args []types.Datum, com
 	if err := s.checkAccess(ctx, p.plan.Access); err != nil {
 		return nil, err
 	}
+	if err := s.nest.guard.refusePlan(p.plan); err != nil {
+		return nil, err
+	}
 	s.wrote(p.plan.Written)
 	s.nameUses(p.plan)
 	args, err := p.arguments(args)
