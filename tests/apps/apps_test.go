@@ -160,9 +160,9 @@ func (l *load) sameDump() bool {
 		restored := newDatabase(l.t, "PostgreSQL", l.postgres.dsn, fmt.Sprintf("%s_copy%d", l.name, i))
 		dump := l.tool("", "pg_dump", "--schema-only", d.dsn)
 		l.tool(dump, "psql", "-Xq", "-v", "ON_ERROR_STOP=1", restored.dsn)
-		dumps[i] = strings.Split(dumpNoise.ReplaceAllString(l.tool("", "pg_dump", "--schema-only", restored.dsn), ""), "\n")
+		dumps[i] = strings.Split(dumpNoise.ReplaceAllString(l.tool("", "pg_dump", "--schema-only", restored.dsn), "")+"(end)", "\n")
 	}
-	got, want := append(dumps[0], "(end)"), append(dumps[1], "(end)")
+	got, want := dumps[0], dumps[1]
 	for i := range min(len(got), len(want)) {
 		if got[i] != want[i] {
 			l.t.Errorf("the dumps differ at line %d:\nAtoll:      %s\nPostgreSQL: %s", i+1, got[i], want[i])

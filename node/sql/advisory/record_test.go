@@ -24,7 +24,8 @@ func TestGrantsAreNeverTakenBack(t *testing.T) {
 		case r.IntN(2) == 0:
 			q = slices.Delete(q, at, at+1)
 		default:
-			c, moved := q[at], false
+			c := q[at]
+			var moved bool
 			if q, moved = q.overtaking(c); moved {
 				had[c.Serial], moves = true, moves+1
 			}

@@ -140,7 +140,7 @@ func (m *Manager) AbandonedTemp(ctx context.Context) (out []ID, err error) {
 
 // tempSchemas reads the temporary schemas of all databases.
 func tempSchemas(ctx context.Context, t Txn) (out []*Schema, err error) {
-	var all keys.Key = append(keys.TablePrefix(namespaceTable), byte(ClassSchema))
+	all := append(keys.TablePrefix(namespaceTable), byte(ClassSchema))
 	rows, err := t.Scan(ctx, keys.Span{Key: all, EndKey: all.PrefixEnd()}, 0)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,7 @@ const unbound = "NULL"
 
 // checkGenerated refuses a generated column that would get its value in another way, too.
 func (x *Executor) checkGenerated(table string, n *newColumn) error {
-	other := ""
+	var other string
 	switch {
 	case n.generated == nil:
 		return nil

@@ -476,7 +476,7 @@ func pgDepend(s *scan) error {
 	if err != nil {
 		return err
 	}
-	dep := func(class uint32, obj, sub any, refClass uint32, ref, refSub any, kind string) error { //nolint:unparam // its parameters are the columns of pg_depend
+	dep := func(class uint32, obj, sub any, refClass uint32, ref, refSub any, kind string) error {
 		return s.row("classid", int64(class), "objid", obj, "objsubid", sub, "refclassid", int64(refClass), "refobjid", ref, "refobjsubid", refSub, "deptype", kind)
 	}
 	if err := dep(catalog.ClassOIDSchema, catalog.AtollSchemaID, 0, classOIDExtension, atollExtension, 0, "e"); err != nil {

@@ -2,6 +2,7 @@ package pgjsonpath
 
 import (
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -95,7 +96,7 @@ func (s *scanner) next() (token, error) {
 		return token{wordToken, text, near}, err
 	}
 	n := 1
-	if len(s.rest) > 1 && strings.Contains(" && || ** <= == <> != >= ", " "+s.rest[:2]+" ") {
+	if len(s.rest) > 1 && slices.Contains([]string{"&&", "||", "**", "<=", "==", "<>", "!=", ">="}, s.rest[:2]) {
 		n = 2
 	}
 	symbol := s.cut(n)

@@ -53,7 +53,7 @@ func ParseMAC8(s string) ([]byte, error) {
 			return nil, errSyntax("macaddr8", s)
 		}
 		rest = rest[2:]
-		if rest != "" && strings.Contains(":-.", rest[:1]) && (separator == 0 || separator == rest[0]) {
+		if rest != "" && strings.ContainsAny(rest[:1], ":-.") && (separator == 0 || separator == rest[0]) {
 			separator, rest = rest[0], rest[1:]
 		}
 	}

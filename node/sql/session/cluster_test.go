@@ -190,10 +190,10 @@ func (c *testClient) try(format string, args ...any) (text string, err error) {
 	return strings.Join(rows.values, " "), err
 }
 
-func (c *testClient) run(format string, args ...any) string {
+func (c *testClient) run(sql string) string {
 	c.t.Helper()
-	text, err := c.try(format, args...)
-	require.NoError(c.t, err, format)
+	text, err := c.try("%s", sql)
+	require.NoError(c.t, err, sql)
 	return text
 }
 

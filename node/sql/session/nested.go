@@ -165,11 +165,12 @@ func (r *nestedRun) Retract() bool { return r.sent == 0 || r.row == nil }
 // BeforeLeaving implements frontend.RowWriter.
 func (r *nestedRun) BeforeLeaving(func() error) {}
 
-// runNested runs a statement of prepareNested. It returns the command tag, and how many rows were returned or written.
-func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag string, count int64, err error) {
+// runNested runs a statement of prepareNested. It returns how many rows were returned or written.
+func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (count int64, err error) {
 	if err := refuseNested(p, r.readOnly); err != nil {
-		return "", 0, err
+		return 0, err
 	}
+	var tag string
 	err = s.within(ctx, r.readOnly, func() (err error) {
 		start := s.statementSavepoint(p.cmd)
 		if start != nil {
@@ -199,9 +200,9 @@ func (s *Session) runNested(ctx context.Context, p *prepared, r nestedRun) (tag 
 		}
 	})
 	if count, bad := strconv.ParseInt(tag[strings.LastIndexByte(tag, ' ')+1:], 10, 64); bad == nil {
-		return tag, count, err
+		return count, err
 	}
-	return tag, r.sent, err
+	return r.sent, err
 }
 
 // restartNested prepares another run of a nested statement at READ COMMITTED, and reports whether there can be one.

@@ -102,7 +102,7 @@ func (st *plStatement) Run(ctx context.Context, vars plpgsql.Variables, limit in
 	if node := p.st.Node; node.GetFetchStmt() != nil || node.GetClosePortalStmt() != nil {
 		r.readOnly = false // a cursor has its own snapshot, and changes nothing
 	}
-	_, n, err = s.runNested(ctx, p, r)
+	n, err = s.runNested(ctx, p, r)
 	p.variables = nil
 	return n, err
 }

@@ -130,7 +130,7 @@ func (fn *sqlFunction) run(ctx context.Context, i int, run nestedRun) error {
 	case p.cmd != nil && run.row != nil:
 		return fn.noResult()
 	}
-	_, _, err := fn.s.runNested(ctx, fn.prepared[i], run)
+	_, err := fn.s.runNested(ctx, fn.prepared[i], run)
 	return err
 }
 

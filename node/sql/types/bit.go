@@ -21,7 +21,7 @@ func parseBits(oid OID, typmod int32, s string) (Datum, error) {
 		return Null, err
 	}
 	digits, base := "01", "binary"
-	if s != "" && strings.Contains("bBxX", s[:1]) {
+	if s != "" && strings.ContainsAny(s[:1], "bBxX") {
 		if s[0] == 'x' || s[0] == 'X' {
 			digits, base = "0123456789abcdefABCDEF", "hexadecimal"
 		}

@@ -32,12 +32,12 @@ func (d *Definition) LabelOf(key string) (int, bool) {
 // byte, so there is always room. REQUIRES: low < high, or high is empty.
 func KeyBetween(low, high string) string {
 	if high == "" { // the usual case takes the smallest step, so that keys stay short
-		rest := strings.TrimLeft(low, "\xff")
-		next := byte(1)
-		if rest != "" {
-			next = rest[0] + 1
+		for i := range len(low) {
+			if low[i] < 0xff {
+				return low[:i] + string([]byte{low[i] + 1})
+			}
 		}
-		return low[:len(low)-len(rest)] + string([]byte{next})
+		return low + "\x01"
 	}
 	var key []byte
 	for i, bounded := 0, true; ; i++ {

@@ -84,7 +84,8 @@ func bcrypt(ctx *builtins.EvalContext, password []byte, setting string) (types.D
 		return types.Null, errSalt()
 	}
 	n := min(len(password), maxKey)
-	key := append(password[:n:n], 0)
+	key := make([]byte, n+1) // with the NUL that ends a C string
+	copy(key, password[:n])
 	c, err := blowfish.NewSaltedCipher(key, salt)
 	if err != nil {
 		return types.Null, err

@@ -43,12 +43,13 @@ func inWord(c rune) bool { return c >= '0' && c <= '9' || pgsearch.IsAlpha(c) }
 // appendTrigrams appends those of a word with its blanks around it.
 func appendTrigrams(dst []trigram, padded string) []trigram {
 	padded = strings.ToLower(padded)
-	first, second, third := -1, -1, -1 // where the last three characters begin
+	first, second := -1, -1 // where the two characters before begin
 	for at := range padded {
-		if first, second, third = second, third, at; first >= 0 {
+		if first >= 0 {
 			_, n := utf8.DecodeRuneInString(padded[at:])
 			dst = append(dst, newTrigram(padded[first:at+n]))
 		}
+		first, second = second, at
 	}
 	return dst
 }

@@ -23,7 +23,7 @@ func TestTextsHaveTheKeysOfTheirPatterns(t *testing.T) {
 				pattern.WriteString("%")
 			case n == 1:
 				pattern.WriteString("_")
-			case n == 2 || strings.Contains(`%_\`, c):
+			case n == 2 || strings.ContainsAny(c, `%_\`):
 				pattern.WriteString(`\` + c)
 			default:
 				pattern.WriteString(strings.ToUpper(c))

@@ -2,7 +2,7 @@ package ast
 
 import pg "github.com/pganalyze/pg_query_go/v6"
 
-// The nodes of views and of tables that a query fills.
+//nolint:revive // aliases: the library documents them
 type (
 	CreateTableAsStmt  = pg.CreateTableAsStmt
 	RefreshMatViewStmt = pg.RefreshMatViewStmt

@@ -190,7 +190,7 @@ func (c *Config) Vector(meter pgsearch.Meter, texts ...string) (pgsearch.Vector,
 		}
 		have, p := all[i].Positions, pgsearch.NewPosition(position, 0)
 		if len(have) == 0 || len(have) < pgsearch.MaxPositions-1 && have[len(have)-1] != p {
-			all[i].Positions = append(have, p)
+			all[i].Positions = append(all[i].Positions, p)
 		}
 	}
 	for _, text := range texts {

@@ -88,7 +88,8 @@ func DefineWhen(ctx context.Context, opts Options, st *parser.Statement, n *ast.
 	if err != nil {
 		return err
 	}
-	to, ok := catalog.TypeRef{OID: types.OIDBool, Mod: -1}, false
+	to := catalog.TypeRef{OID: types.OIDBool, Mod: -1}
+	var ok bool
 	if tr.When, ok = Definition(ctx, opts, text, t, to); !ok {
 		tr.When = "(" + Pinned(ctx, opts, text, t, to) + ")"
 	}

@@ -57,7 +57,7 @@ func (b *Binder) inView(v *catalog.View, f func(*ast.SelectStmt) error) error {
 	}
 	st, withs, later, views, literal, frozen := b.st, b.withs, b.later, b.views, b.opts.Literal, b.Result.Frozen
 	b.st, b.withs, b.later, b.opts.Literal = sts[0], nil, nil, nil
-	b.views.stored, b.views.as, b.views.open = true, actingFor(v), append(views.open, v.ID)
+	b.views.stored, b.views.as, b.views.open = true, actingFor(v), append(b.views.open, v.ID)
 	err = f(sts[0].Node.GetSelectStmt())
 	views.expanded = b.views.expanded
 	b.st, b.withs, b.later, b.views, b.opts.Literal, b.Result.Frozen = st, withs, later, views, literal, frozen

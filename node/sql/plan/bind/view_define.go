@@ -241,7 +241,7 @@ const notOneRelation = "Views that do not select from a single table or view are
 
 // readOnlyClause says which clause keeps a view from being written, in PostgreSQL's words.
 func readOnlyClause(s *ast.SelectStmt) string {
-	clause := ""
+	var clause string
 	switch {
 	case len(s.DistinctClause) > 0:
 		clause = "DISTINCT"
