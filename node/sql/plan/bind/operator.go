@@ -324,6 +324,9 @@ func (b *Binder) distinctFrom(x *exprCtx, n *ast.A_Expr) (expr.Expr, error) {
 	for i, e := range []expr.Expr{l, r} {
 		if c, ok := e.(*expr.Const); ok && c.Typ == types.OIDUnknown && c.Val.IsNull() {
 			other := []expr.Expr{r, l}[i]
+			if other.Type().IsRecord() {
+				break // IS NULL would look at the fields
+			}
 			if other, err = b.textIfUnknown(other); err != nil {
 				return nil, err
 			}
