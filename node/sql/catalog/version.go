@@ -82,6 +82,11 @@ var newScalars = []types.OID{types.OIDInet, types.OIDInetArray, types.OIDCIDR, t
 	types.OIDMacaddrArray, types.OIDMacaddr8, types.OIDMacaddr8Array, types.OIDXML, types.OIDXMLArray,
 	types.OIDMoney, types.OIDMoneyArray, types.OIDBit, types.OIDBitArray, types.OIDVarBit, types.OIDVarBitArray}
 
+// IsNewType reports whether a type has a fixed OID, and binaries before clusterversion.SQLObjects can't read its values.
+func IsNewType(t types.OID) bool {
+	return slices.Contains(newTypes, t) || slices.Contains(newScalars, t)
+}
+
 // RequireVersion refuses a feature, with 55000, until clusterversion.SQLObjects is active. An empty
 // feature is never refused.
 func (m *Manager) RequireVersion(feature string) error {
