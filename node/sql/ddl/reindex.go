@@ -18,6 +18,9 @@ func (x *Executor) reindex(ctx context.Context, r *ast.RangeVar) error {
 	if err != nil || rel.Table == nil {
 		return err
 	}
+	if err := x.Session.Catalog().CheckOwner(ctx, x.Session.User().ID, rel.Table); err != nil {
+		return err
+	}
 	var stale []catalog.ID
 	for _, ix := range rel.Table.DeletableIndexes() {
 		if (rel.Index == nil || rel.Index.ID == ix.ID) && namesObjects(ix) {

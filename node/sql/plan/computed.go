@@ -16,6 +16,6 @@ func DefineRowExpr(ctx context.Context, pc Context, st *parser.Statement, e *ast
 }
 
 // Computed is bind.Computed.
-func Computed(ctx context.Context, pc Context, t *catalog.Table) (logical.Computed, error) {
+func Computed(ctx context.Context, pc Context, t *catalog.Table) (logical.Computed, []bind.Access, error) {
 	return bind.Computed(ctx, pc.bindOptions(), t)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/atolldb/atoll/node/cluster"
+	"github.com/atolldb/atoll/node/clusterversion"
 	"github.com/atolldb/atoll/node/hlc"
 	"github.com/atolldb/atoll/node/host"
 	"github.com/atolldb/atoll/node/keys"
@@ -33,6 +34,8 @@ type testCluster struct {
 	net   *rpc.MemNet
 	nodes []*testNode
 	pids  uint32
+	// updating holds the cluster version below clusterversion.SQLObjects.
+	updating atomic.Bool
 }
 
 type testNode struct {
@@ -48,6 +51,13 @@ func (c *testCluster) Sessions(context.Context) ([]catalog.SessionInfo, []catalo
 func (c *testCluster) Signal(context.Context, int32, string, bool) (bool, error) { return false, nil }
 func (c *testCluster) Notified(keys.NodeID)                                      {}
 func (c *testCluster) Granted(keys.NodeID, uint64)                               {}
+
+func (c *testCluster) version() clusterversion.Version {
+	if c.updating.Load() {
+		return clusterversion.SQLObjects - 1
+	}
+	return clusterversion.Latest
+}
 
 func withCluster(t *testing.T, f func(*testing.T, *testCluster)) {
 	if testing.Short() {
@@ -98,7 +108,7 @@ func (n *testNode) open(addr string, join []string) (err error) {
 func (n *testNode) startSQL() {
 	t, h := n.c.t, n.host
 	db := CatalogDB{DB: h.DB, Clock: h.Clock, Sender: h.Sender}
-	cat := catalog.NewManager(catalog.Config{DB: db, Node: h.Identity.Node, Live: h.Agent.Live})
+	cat := catalog.NewManager(catalog.Config{DB: db, Node: h.Identity.Node, Live: h.Agent.Live, ClusterVersion: n.c.version})
 	var err error
 	n.engine, err = NewEngine(Config{DB: h.DB, Catalog: cat, CatalogDB: db, Node: h.Identity.Node, Backends: n.c})
 	require.NoError(t, err)

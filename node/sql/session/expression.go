@@ -26,6 +26,7 @@ type expressions struct {
 	ctx    context.Context // of the statement, for TypeName
 	checks map[string]*prepared
 	times  []timeLiteral // of the expression that was planned last
+	stored bool          // the text to plan is from the catalog: see prepared.stored
 }
 
 // timeLiteral is a date or time in an expression's text. Read again, it would mean something else in a
@@ -84,10 +85,19 @@ func (x *expressions) BindDefault(ctx context.Context, e *ast.Node, column *cata
 				column.Name, types.FormatType(column.Type.OID, -1), types.FormatType(got, -1)).WithHint("You will need to rewrite or cast the expression.")
 		}
 	}
+	if err := x.requireVersion(ctx, text, nil, column.Type); err != nil {
+		return "", err
+	}
 	if shown, ok := x.definition(ctx, text, nil, column.Type); ok {
 		return shown, nil
 	}
 	return x.pinned(ctx, x.timeless(text, len(before)), nil, column.Type), nil
+}
+
+// requireVersion refuses an expression that some node may be too old to evaluate.
+func (x *expressions) requireVersion(ctx context.Context, text string, table *catalog.Table, to catalog.TypeRef) error {
+	pc := x.s.planContext(ctx)
+	return x.s.eng.cfg.Catalog.RequireVersion(bind.NeedsVersion(ctx, bind.Options{Catalog: pc.Catalog, Env: pc.Env, Memory: pc.Memory}, text, table, to))
 }
 
 // definition writes an expression as PostgreSQL shows it.
@@ -116,7 +126,7 @@ func (x *expressions) plan(ctx context.Context, text string, params []types.OID)
 			x.times = append(x.times, timeLiteral{int(location), types.Text(t, v, types.DefaultEnv())})
 		}
 	}
-	p := &prepared{s: x.s, st: st[0], paramTypes: params}
+	p := &prepared{s: x.s, st: st[0], paramTypes: params, stored: x.stored}
 	if err := p.replanIn(ctx, pc); err != nil {
 		if pe, ok := err.(*pgerror.Error); ok && pe.Position != 0 { //nolint:errorlint // a copy of an inner error would lose its wrapper
 			moved := *pe
@@ -146,6 +156,9 @@ func (x *expressions) BindCheck(ctx context.Context, e *ast.Node, table *catalog
 	}
 	if got := p.columns[0].Type; got != types.OIDBool {
 		return "", nil, pgerror.New(pgerrcode.DatatypeMismatch, "argument of CHECK must be type boolean, not type %s", types.FormatType(got, -1))
+	}
+	if err := x.requireVersion(ctx, text, table, catalog.TypeRef{OID: types.OIDBool, Mod: -1}); err != nil {
+		return "", nil, err
 	}
 	if shown, ok := x.definition(ctx, text, table, catalog.TypeRef{OID: types.OIDBool, Mod: -1}); ok {
 		text = shown
@@ -219,7 +232,8 @@ func (x *expressions) EvalCheck(ctx context.Context, table *catalog.Table, check
 	p := x.checks[key]
 	if p == nil {
 		var err error
-		if p, err = x.rowPlan(ctx, check.Expr, table); err != nil {
+		reader := &expressions{s: x.s, ctx: x.ctx, stored: true}
+		if p, err = reader.rowPlan(ctx, check.Expr, table); err != nil {
 			return false, err
 		}
 		if x.checks == nil {
@@ -241,7 +255,7 @@ func (x *expressions) value(ctx context.Context, table *catalog.Table, p *prepar
 // BindUsing implements ddl.ExprBinder.
 func (x *expressions) BindUsing(ctx context.Context, e *ast.Node, table *catalog.Table, column *catalog.Column, to catalog.TypeRef) (func([]types.Datum) (types.Datum, error), error) {
 	text := catalog.QuoteIdent(column.Name)
-	if e == nil && to.OID.IsUser() && !bind.Assignable(column.Type.OID, to.OID) {
+	if e == nil && !bind.Assignable(column.Type.OID, to.OID) {
 		name := types.FormatType(to.Declared())
 		return nil, pgerror.New(pgerrcode.DatatypeMismatch, "column %q cannot be cast automatically to type %s", column.Name, name).
 			WithHint("You might need to specify \"USING %s::%s\".", text, name)

@@ -158,10 +158,8 @@ func (s *Session) fillMaterialized(ctx context.Context, t *catalog.Table) (int64
 	if err != nil {
 		return 0, err
 	}
-	p := &prepared{s: s, st: sts[0], final: true, nested: true}
-	pc := s.planContext(ctx)
-	pc.Stored = true
-	if err := p.replanIn(ctx, pc); err != nil {
+	p := &prepared{s: s, st: sts[0], final: true, nested: true, stored: true}
+	if err := p.replan(ctx); err != nil {
 		return 0, err
 	}
 	if err := bind.CheckStored(t, p.plan.Columns); err != nil {

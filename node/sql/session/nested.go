@@ -132,6 +132,9 @@ func (s *Session) afterNested() {
 // and its columns may change then. vars may be nil.
 func (s *Session) prepareNested(ctx context.Context, st *parser.Statement, vars variables, readOnly bool) (*prepared, error) {
 	p := &prepared{s: s, st: st, nested: true, variables: vars, cmd: s.command(st)}
+	if args, ok := vars.(sqlArguments); ok {
+		p.stored = args.f.Atomic
+	}
 	if p.cmd != nil {
 		return p, nil
 	}

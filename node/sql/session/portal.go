@@ -29,6 +29,7 @@ type prepared struct {
 	planned
 	final     bool      // it was planned for the statement at hand, and must not be planned again
 	nested    bool      // a routine runs it
+	stored    bool      // its names were pinned when it was defined, and the search path must not count
 	variables variables // of that routine; nil: there are none
 
 	// For a query on the referencing table of a foreign key: that table, and who is told of its changes.

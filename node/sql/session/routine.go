@@ -154,6 +154,9 @@ func (s *Session) mayChangeRole(name string) error {
 func (s *Session) setForRoutine(f *catalog.Function) error {
 	for _, entry := range f.Settings {
 		name, value, _ := strings.Cut(entry, "=")
+		if err := mayChange(name, bySet, s.role.Superuser); err != nil {
+			return err
+		}
 		v, err := s.normalize(name, value)
 		if err != nil {
 			return err

@@ -133,6 +133,9 @@ func (c routineChecks) ChangeSettings(list []string, st *ast.VariableSetStmt) ([
 	if name := strings.ToLower(st.Name); isIdentity(name) || strings.HasPrefix(name, "transaction") {
 		return nil, pgerror.New(pgerrcode.FeatureNotSupported, "SET %s is not supported in the definition of a routine", name)
 	}
+	if err := mayChange(st.Name, bySet, c.s.role.Superuser); err != nil {
+		return nil, err
+	}
 	if st.Kind != ast.VariableSetKind_VAR_SET_CURRENT {
 		return changeStoredSettings(list, st)
 	}

@@ -30,7 +30,10 @@ func (x rowExprs) Evaluator(ctx context.Context, t *catalog.Table) (ddl.RowEvalu
 	x.s.kvTxn()
 	g := guard{table: t, restricted: true}
 	defer x.s.guards(g)()
-	c, err := plan.Computed(ctx, x.s.planContext(ctx), t)
+	c, access, err := plan.Computed(ctx, x.s.planContext(ctx), t)
+	if err == nil && len(access) > 0 {
+		err = x.s.asOwner(ctx, func() error { return x.s.checkAccess(ctx, access) })
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -43,7 +43,7 @@ func (p *prepared) replanIn(ctx context.Context, pc plan.Context) error {
 	if p.variables == nil && !p.nested && pc.NoParams {
 		p.variables = s.nest.variables
 	}
-	pc.Variables = p.variables
+	pc.Variables, pc.Stored = p.variables, p.stored
 	searched := s.catalogView().Search()
 	pc.Catalog = relations{s, searched}
 	if p.keyTable != 0 {

@@ -95,7 +95,7 @@ var ownSettings = []setting{
 	{name: "pg_trgm.similarity_threshold", kind: kindReal, def: "0.3", max: 1, desc: "Similarity from which the operator % holds."},
 	{name: "pg_trgm.strict_word_similarity_threshold", kind: kindReal, def: "0.5", max: 1, desc: "Similarity from which <<% and %>> hold."},
 	{name: "pg_trgm.word_similarity_threshold", kind: kindReal, def: "0.6", max: 1, desc: "Similarity from which <% and %> hold."},
-	{name: "quote_all_identifiers", def: "off", fixed: true, desc: "Identifiers are quoted only where they need it."},
+	{name: "quote_all_identifiers", def: "off", desc: "Accepted for pg_dump; identifiers are quoted only where they need it."},
 	{name: "role", def: "none", desc: "Current role."},
 	{name: "search_path", def: `"$user", public`, desc: "Schemas that unqualified names are looked up in."},
 	{name: "seed", def: "0", desc: "Seed of random(); it cannot be set."},
@@ -116,6 +116,7 @@ var ownSettings = []setting{
 	{name: "transaction_read_only", def: "off", desc: "Whether this transaction may write."},
 	{name: "transform_null_equals", def: "off", fixed: true, desc: "x = NULL is null."},
 	{name: "work_mem", def: "65536", desc: "Accepted; --query-memory is the limit."},
+	{name: "xmloption", def: "content", fixed: true, desc: "Values of type xml may be fragments."},
 }
 
 // ServerVersion is the PostgreSQL release whose dialect and catalogs Atoll follows.

@@ -101,5 +101,8 @@ func (d *setting) ofServer() bool { return d.context == "postmaster" || d.contex
 
 // maySet is mayChange for the session's current role.
 func (s *Session) maySet(name string) error {
+	if s.acting { // is_superuser is about the caller
+		return mayChange(name, bySet, s.role.Superuser)
+	}
 	return mayChange(name, bySet, s.vars.bool("is_superuser"))
 }

@@ -74,7 +74,7 @@ func TestNormalizeRefuses(t *testing.T) {
 		{"block_size", "8192", "55P02"},
 		{"array_nulls", "off", "0A000"},
 		{"transform_null_equals", "on", "0A000"},
-		{"quote_all_identifiers", "on", "0A000"},
+		{"xmloption", "document", "0A000"},
 		{"IntervalStyle", "sql", "22023"},
 		{"lc_time", "de_DE.UTF-8", "0A000"},
 		{"seed", "0.5", "0A000"},

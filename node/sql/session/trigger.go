@@ -130,7 +130,7 @@ func (c routineChecks) FireTruncate(ctx context.Context, tables []*catalog.Table
 	s := c.s
 	defer s.nest.runs(writing(tables...))()
 	for _, t := range tables {
-		computed, err := plan.Computed(ctx, s.planContext(ctx), t)
+		computed, _, err := plan.Computed(ctx, s.planContext(ctx), t)
 		if err != nil {
 			return err
 		}

@@ -65,6 +65,8 @@ type Options struct {
 	oldAndNew bool
 	// reread says that the text is what Definition has printed, with no schemas in its names.
 	reread bool
+	// inspect, if set, is shown the expression of a definition.
+	inspect func(written *ast.Node, bound expr.Expr)
 }
 
 // Binder binds one statement.

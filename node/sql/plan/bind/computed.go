@@ -41,9 +41,12 @@ func (r *tableRow) slots(e expr.Expr) expr.Expr {
 	return out
 }
 
-// Computed binds the expressions of a table's indexes and generated columns, for a pass over its rows.
-func Computed(ctx context.Context, opts Options, t *catalog.Table) (logical.Computed, error) {
-	return New(ctx, nil, opts).computed(t)
+// Computed binds the expressions of a table's indexes and generated columns, for a pass over its rows. It also returns
+// the rights that they take.
+func Computed(ctx context.Context, opts Options, t *catalog.Table) (logical.Computed, []Access, error) {
+	b := New(ctx, nil, opts)
+	c, err := b.computed(t)
+	return c, b.Result.Access, err
 }
 
 // computed binds what a statement needs to write rows of a table.

@@ -67,9 +67,13 @@ func define(ctx context.Context, opts Options, text string, table *catalog.Table
 		}
 		sc.items = []*nsItem{newItem(table.Name, row)}
 	}
-	e, err := b.expr(&exprCtx{scope: sc, clause: "definitions"}, sts[0].Node.GetSelectStmt().TargetList[0].GetResTarget().Val)
+	written := sts[0].Node.GetSelectStmt().TargetList[0].GetResTarget().Val
+	e, err := b.expr(&exprCtx{scope: sc, clause: "definitions"}, written)
 	if err != nil {
 		return "", false
+	}
+	if opts.inspect != nil {
+		opts.inspect(written, e)
 	}
 	e, ok, err := b.coerce(e, to.OID, to.Mod, assignment, -1)
 	if err != nil || !ok || b.unwritten {

@@ -230,7 +230,7 @@ func (b *Binder) funcCall(x *exprCtx, n *ast.FuncCall) (expr.Expr, error) {
 		if c.variadic && !c.anyVariadic {
 			return nil, b.unsupported(n.Location, "a definition with VARIADIC")
 		}
-		return &expr.Call{Name: name, Syntax: n.Funcformat == ast.CoercionForm_COERCE_SQL_SYNTAX, Args: cargs, Typ: result, TMod: -1}, nil
+		return &expr.Call{Name: name, OID: c.oid, Syntax: n.Funcformat == ast.CoercionForm_COERCE_SQL_SYNTAX, Args: cargs, Typ: result, TMod: -1}, nil
 	}
 	return b.call(name, c, cargs, result, n.Location)
 }
