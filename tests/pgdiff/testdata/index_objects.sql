@@ -2,7 +2,8 @@
 CREATE EXTENSION citext; CREATE EXTENSION pg_trgm;
 CREATE TYPE mood AS ENUM ('sad', 'ok', 'happy'); CREATE DOMAIN code AS text CHECK (VALUE <> ''); CREATE DOMAIN doc AS jsonb; CREATE DOMAIN pos AS int NOT NULL CHECK (VALUE > 0); CREATE TYPE pair AS (a int, b text);
 CREATE FUNCTION norm(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower(trim($1))';
-CREATE FUNCTION odd(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n % 2 = 1; END';
+CREATE FUNCTION remainder() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1';
+CREATE FUNCTION odd(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n % 2 = pgdiff.remainder(); END';
 CREATE FUNCTION shaky(text) RETURNS text STABLE LANGUAGE plpgsql AS 'BEGIN RETURN $1; END';
 CREATE TABLE t (id int PRIMARY KEY, s text, m mood, ms mood[], c code, d doc, ci citext, p pair, g text GENERATED ALWAYS AS (norm(s)) STORED, next pos GENERATED ALWAYS AS (id + 1) STORED);
 INSERT INTO t (id, s, m, ms, c, d, ci, p) SELECT g, ' Row ' || g, (enum_range(NULL::mood))[1 + g % 3], (enum_range(NULL::mood))[1:g % 4], 'C' || g, jsonb_build_object('k', g % 10), CASE WHEN g < 3 THEN 'Ab' ELSE 'aB' END, ROW(g, 'x')::pair FROM generate_series(1, 300) g;
@@ -48,10 +49,13 @@ SELECT id FROM t WHERE plain(s) = 'new' AND odd(id);
 SELECT id FROM t WHERE norm(s) = 'NEW' AND odd(id);
 ALTER TABLE t RENAME s TO s2;
 UPDATE t SET s2 = 'Old', next = DEFAULT WHERE id = 303 RETURNING g, next;
-CREATE OR REPLACE FUNCTION odd(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n % 2 = 0; END';
+-- differs: Atoll keeps the body of a function that an index names
+CREATE OR REPLACE FUNCTION odd(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN pgdiff.remainder() = n % 2; END';
+-- A function that it calls can change. Then the index must be built again.
+CREATE OR REPLACE FUNCTION remainder() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 0';
 REINDEX INDEX t_norm;
 SELECT id FROM t WHERE plain(s2) = 'row 8' AND odd(id);
-CREATE OR REPLACE FUNCTION odd(n int) RETURNS bool IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN n % 2 = 1; END';
+CREATE OR REPLACE FUNCTION remainder() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT 1';
 BEGIN; REINDEX TABLE t; COMMIT;
 SELECT id FROM t WHERE plain(s2) = 'row 7' AND odd(id);
 DROP FUNCTION odd;
