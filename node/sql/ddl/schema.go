@@ -2,6 +2,7 @@ package ddl
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -130,8 +131,13 @@ func (x *Executor) createDatabase(ctx context.Context, s *ast.CreatedbStmt) erro
 			d.AllowConn = boolArg(e)
 		case "is_template":
 			d.IsTemplate = boolArg(e)
-		case "lc_collate", "lc_ctype", "locale", "collation_version", "tablespace", "oid", "strategy", "icu_locale":
-			// Accepted: collation is C, and there are no tablespaces.
+		case "lc_collate", "locale":
+			// Setup scripts name a locale out of habit, so this is no error. But it changes the order of results.
+			if name := defText(e); e.Arg != nil && name != "C" && name != "POSIX" && !strings.HasPrefix(name, "C.") {
+				x.Session.Notice("WARNING", pgerrcode.Warning, fmt.Sprintf("locale %q is not supported: text sorts by bytes, as with locale \"C\"", name))
+			}
+		case "lc_ctype", "collation_version", "tablespace", "oid", "strategy", "icu_locale":
+			// Accepted: character types are Unicode's, and there are no tablespaces.
 		case "locale_provider":
 			if p := defText(e); p != "libc" {
 				return pgerror.New(pgerrcode.FeatureNotSupported, "locale provider %q is not supported", p)
