@@ -3,7 +3,6 @@ package host_test
 import (
 	"context"
 	"fmt"
-	"net"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/rpc"
+	"github.com/atolldb/atoll/node/rpc/rpctest"
 	"github.com/atolldb/atoll/node/storage"
 	"github.com/atolldb/atoll/node/store"
 	"github.com/atolldb/atoll/node/txn"
@@ -30,14 +30,6 @@ func tcp(addr string) func(func(keys.NodeID) (string, bool), rpc.BootRegistry) (
 	return func(resolve func(keys.NodeID) (string, bool), boots rpc.BootRegistry) (host.Network, error) {
 		return rpc.ListenTCP(rpc.TCPConfig{Listen: addr, Resolve: resolve, Boots: boots})
 	}
-}
-
-// freeAddr returns a loopback address that nobody listens on.
-func freeAddr(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	return l.Addr().String()
 }
 
 func open(ctx context.Context, t testing.TB, fs storage.FS, dir, addr, zone string, join []string) (*host.Node, error) {
@@ -61,7 +53,7 @@ func startClusterOn(t testing.TB, disks []storage.FS) ([]*host.Node, []string) {
 	defer cancel()
 	addrs, dirs := make([]string, n), make([]string, n)
 	for i := range n {
-		addrs[i], dirs[i] = freeAddr(t), filepath.Join(t.TempDir(), "store")
+		addrs[i], dirs[i] = rpctest.FreeAddr(t), filepath.Join(t.TempDir(), "store")
 	}
 	nodes, errs := make([]*host.Node, n), make([]error, n)
 	var wg sync.WaitGroup

@@ -21,6 +21,7 @@ import (
 	"github.com/atolldb/atoll/node/cluster"
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/rpc"
+	"github.com/atolldb/atoll/node/rpc/rpctest"
 	"github.com/atolldb/atoll/node/sql/ddl"
 )
 
@@ -32,8 +33,8 @@ func startSecureNode(t *testing.T) (sql, web string) {
 	ca := newCert(t, "ca", nil)
 	newCert(t, NodeName, ca).write(t, certs, time.Now(), ca)
 	ctx, stop := context.WithCancel(context.Background())
-	peer, done := freeAddr(t), make(chan error, 1)
-	sql, web = freeAddr(t), freeAddr(t)
+	peer, done := rpctest.FreeAddr(t), make(chan error, 1)
+	sql, web = rpctest.FreeAddr(t), rpctest.FreeAddr(t)
 	go func() {
 		done <- Run(ctx, Config{StoreDir: filepath.Join(t.TempDir(), "store"), Zone: "z", Listen: peer, SQLListen: sql, HTTPListen: web,
 			Join: []string{peer}, CertsDir: certs, CacheBytes: 8 << 20, ShutdownGrace: time.Second})
@@ -61,9 +62,9 @@ func TestPasswordWorksOnceBootstrapped(t *testing.T) {
 	certs := t.TempDir()
 	ca := newCert(t, "ca", nil)
 	newCert(t, NodeName, ca).write(t, certs, time.Now(), ca)
-	peers, sqls := []string{freeAddr(t), freeAddr(t), freeAddr(t)}, []string{freeAddr(t), freeAddr(t), freeAddr(t)}
+	peers, sqls := []string{rpctest.FreeAddr(t), rpctest.FreeAddr(t), rpctest.FreeAddr(t)}, []string{rpctest.FreeAddr(t), rpctest.FreeAddr(t), rpctest.FreeAddr(t)}
 	for i := range peers {
-		c := Config{StoreDir: filepath.Join(t.TempDir(), "store"), Zone: fmt.Sprint("z", i), Listen: peers[i], SQLListen: sqls[i], HTTPListen: freeAddr(t),
+		c := Config{StoreDir: filepath.Join(t.TempDir(), "store"), Zone: fmt.Sprint("z", i), Listen: peers[i], SQLListen: sqls[i], HTTPListen: rpctest.FreeAddr(t),
 			Join: peers, CertsDir: certs, CacheBytes: 8 << 20, ShutdownGrace: time.Second}
 		done := make(chan error, 1)
 		go func() { done <- Run(t.Context(), c) }()

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"fmt"
-	"net"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/atolldb/atoll/node/keys"
 	"github.com/atolldb/atoll/node/kv"
 	"github.com/atolldb/atoll/node/rpc"
+	"github.com/atolldb/atoll/node/rpc/rpctest"
 	"github.com/atolldb/atoll/node/sql/catalog"
 )
 
@@ -40,13 +40,13 @@ func startNodes(t testing.TB, n int, options ...func(*Config)) []string {
 	ctx, stop := context.WithCancel(context.Background())
 	peers, dsns := make([]string, n), make([]string, n)
 	for i := range peers {
-		peers[i] = freeAddr(t)
+		peers[i] = rpctest.FreeAddr(t)
 	}
 	done := make(chan error, n)
 	for i := range n {
-		sql := freeAddr(t)
+		sql := rpctest.FreeAddr(t)
 		dsns[i] = "postgres://postgres@" + sql + "/postgres?sslmode=disable"
-		c := Config{StoreDir: filepath.Join(t.TempDir(), "store"), Zone: fmt.Sprint("z", i), Listen: peers[i], SQLListen: sql, HTTPListen: freeAddr(t),
+		c := Config{StoreDir: filepath.Join(t.TempDir(), "store"), Zone: fmt.Sprint("z", i), Listen: peers[i], SQLListen: sql, HTTPListen: rpctest.FreeAddr(t),
 			Join: peers, Insecure: true, CacheBytes: 8 << 20, ShutdownGrace: time.Second}
 		for _, o := range options {
 			o(&c)
@@ -76,13 +76,6 @@ func startNodes(t testing.TB, n int, options ...func(*Config)) []string {
 		})
 	}
 	return dsns
-}
-
-func freeAddr(t testing.TB) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	return l.Addr().String()
 }
 
 // eventually tries until f succeeds.

@@ -2,7 +2,7 @@ package pgdiff
 
 import (
 	"fmt"
-	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/user"
@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/atolldb/atoll/node/rpc/rpctest"
 	"github.com/atolldb/atoll/tests/e2e"
 )
 
@@ -67,12 +68,7 @@ func startPostgres(t *testing.T) string {
 	}
 	data := filepath.Join(dir, "data")
 	do("initdb", "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--lc-collate=C", "--lc-ctype=C.UTF-8", "--no-sync")
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	port := l.Addr().(*net.TCPAddr).Port
-	_ = l.Close()
+	port := netip.MustParseAddrPort(rpctest.FreeAddr(t)).Port()
 	do("pg_ctl", "-D", data, "-w", "-t", "60", "-l", filepath.Join(dir, "log"), "-o",
 		fmt.Sprintf("-p %d -h 127.0.0.1 -k %s -c fsync=off -c shared_buffers=32MB -c jit=off", port, dir), "start")
 	t.Cleanup(func() {
