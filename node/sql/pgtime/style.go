@@ -42,8 +42,8 @@ func (s DateStyle) String() string {
 // With returns the style after SET DateStyle = value. A part that value leaves out stays as it is,
 // or comes from reset if value has the word DEFAULT.
 func (s DateStyle) With(value string, reset DateStyle) (DateStyle, error) {
-	invalid := func(format string, args ...any) (DateStyle, error) {
-		return DateStyle{}, pgerror.New(pgerrcode.InvalidParameterValue, "invalid value for parameter \"DateStyle\": \"%s\"", value).
+	invalid := func(format string, args ...any) error {
+		return pgerror.New(pgerrcode.InvalidParameterValue, "invalid value for parameter \"DateStyle\": \"%s\"", value).
 			WithDetail(format, args...)
 	}
 	if strings.TrimSpace(value) == "" {
@@ -55,7 +55,7 @@ func (s DateStyle) With(value string, reset DateStyle) (DateStyle, error) {
 	for part := range strings.SplitSeq(value, ",") {
 		switch word := strings.ToLower(strings.Trim(strings.TrimSpace(part), `"`)); {
 		case word == "" || strings.Contains(word, " "):
-			return invalid("List syntax is invalid.")
+			return DateStyle{}, invalid("List syntax is invalid.")
 		case word == "iso":
 			format(formatISO)
 		case word == "sql":
@@ -80,11 +80,11 @@ func (s DateStyle) With(value string, reset DateStyle) (DateStyle, error) {
 				s.order = reset.order
 			}
 		default:
-			return invalid("Unrecognized key word: \"%s\".", word)
+			return DateStyle{}, invalid("Unrecognized key word: \"%s\".", word)
 		}
 	}
 	if conflict {
-		return invalid("Conflicting \"datestyle\" specifications.")
+		return DateStyle{}, invalid("Conflicting \"datestyle\" specifications.")
 	}
 	return s, nil
 }
